@@ -14,7 +14,7 @@ from .undo import UNDO_DIR
 
 
 class ClientLock:
-    """Locks the lab on this Docker daemon. All sessions of one owner share the lock.
+    """Locks the lab for one *session* (a connection to the agent). An owner's sessions share it.
 
     Args:
         owner: identifies the client process.
@@ -29,7 +29,7 @@ class ClientLock:
     def acquire(self, description: str) -> str | None:
         """Take the lock and return None, or return the description of the client that has it.
 
-        A description is a text such as "process 4711 on laptop".
+        `description` names this client to the others, as in "process 4711 on laptop".
         """
         self.release()
         self._folder.mkdir(parents=True, exist_ok=True)
@@ -57,7 +57,6 @@ class ClientLock:
         return None
 
     def release(self) -> None:
-        """Release the lock, if this session holds it."""
         if self._file:
-            self._file.close()
+            self._file.close()  # This releases the lock.
         self._file = None

@@ -5,7 +5,8 @@ files on disk contain the names and parameters of commands, so a command that a 
 send must keep both.
 
 In the parameters, a `node` is the full id of the node's container, and a `group` is the path of a
-cgroup within that node. An empty `group` stands for the whole node.
+cgroup within that node. An empty `group` stands for the whole node. A *cap* is a CPU quota, and a
+*session* is the connection of one lab process. `protocol.command` explains the decorator's options.
 """
 
 import contextlib
@@ -35,7 +36,7 @@ from .usage import CgroupUsage, Usage
 COUNTERS_DIR = UNDO_DIR / "tally"
 """The app nodes mount this folder, and the workload's pods write their counters into it."""
 COUNTER_FILE_BYTES_MAX = 128
-"""A pod's tally has 64 bytes, so a longer reply shows that a file is something else."""
+"""A pod's counter file has 64 bytes, so a longer reply shows that a file is something else."""
 SHIPPER_VARIABLE = "LAB_SHIPPER"
 """Every process of a log shipper has this environment variable (lab/logs/objects.py)."""
 
@@ -129,7 +130,7 @@ class Handlers:
 
     @command(on_existing=True)
     def cpu_left(self, node: str) -> dict[str, float]:
-        """Return the node's `cores`, and the `kept_cores` of kubelet and runtime under load."""
+        """Refuse the command, which only `OwnNodeHandlers` implements."""
         cause = "only the agents of an existing cluster do that"
         raise CommandFailed(f"compute the spare CPU of {node[:12]}", cause)
 
@@ -442,7 +443,7 @@ class Handlers:
         file = UNDO_DIR / f"{name}.kept"
         return file.read_text(encoding="utf-8") if file.exists() else ""
 
-    # The remaining methods are no commands. `OwnNodeHandlers` overrides the first three.
+    # The remaining methods are not commands. `OwnNodeHandlers` overrides the first three.
 
     def _authorize(self, name: str, containers: Sequence[str]) -> None:  # noqa: ARG002
         """Raise `CommandFailed` unless the command `name` is allowed for these nodes."""

@@ -1,6 +1,6 @@
 """Finds the Consul agents that run on this machine, by looking at its processes.
 
-The answer does not depend on the gossip pool, so the lab can compare it with what the pool reports.
+The answer does not depend on Consul, so the lab can compare it with Consul's own list of members.
 """
 
 import threading
@@ -41,7 +41,7 @@ class ConsulAgents:
         """Return the names of the running agents. A zombie does not count."""
         with self._lock:
             name_by_pid = {}
-            for pid in self._candidate_pids():
+            for pid in self._prune_and_list_candidates():
                 name = self._examine(pid)
                 if name:
                     name_by_pid[pid] = name
@@ -49,8 +49,8 @@ class ConsulAgents:
             self._agent_pids = set(name_by_pid)
             return set(name_by_pid.values())
 
-    def _candidate_pids(self) -> set[int]:
-        """Return the processes that are agents, or are new enough to become one."""
+    def _prune_and_list_candidates(self) -> set[int]:
+        """Forget ended processes, and return those that are agents or new enough to become one."""
         pids = set(all_pids(self._proc))
         self._others_first_seen_s = {
             pid: seen_s for pid, seen_s in self._others_first_seen_s.items() if pid in pids

@@ -30,11 +30,13 @@ class ConsulLogs:
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._offsets: dict[tuple[str, int], int] = {}
-        """A log is identified by its folder and its inode, which survive a rotation."""
+        """The bytes read from each log, by its folder and inode, which survive a rotation."""
         self._dropped_by_root: Counter[Path] = Counter()
 
     def count_dropped_messages(self, root: Path) -> int:
-        """Return the total of the node with this root folder. A deleted log counts as far as read.
+        """Read what the logs under a node's `root` have gained, and return that node's total.
+
+        Messages stay counted after their log is deleted.
 
         Raises:
             CommandFailed: the node has no logs.
@@ -61,7 +63,7 @@ class ConsulLogs:
                 # With Docker, the log is a link to an absolute path in the node's file system.
                 file = f"{root}/{Path(file).readlink()}"
             elif stat.st_size == self._offsets.get((folder, stat.st_ino)):
-                return b""
+                return b""  # The log has not grown, so it need not be opened.
 
             with Path(file).open("rb") as log:
                 stat = os.fstat(log.fileno())

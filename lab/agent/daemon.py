@@ -1,7 +1,7 @@
 """Runs the agent on a node of an existing cluster.
 
 The agent connects to the coordinator, so it opens no port, and no command passes through the node's
-kubelet. That one connection carries the sessions of all lab processes; `coordinator` lists its
+kubelet. That one connection carries a *session* for each lab process; `coordinator` lists its
 messages. The pod sets NODE_NAME, COORDINATOR (host:port) and TOKEN (manifests/existing).
 """
 
@@ -87,7 +87,7 @@ class Sessions:
         return time.monotonic() - last_seen_s >= self._silence_s
 
     def _handle_message(self, message: dict[str, Any]) -> None:
-        name = message.pop("session", "")
+        name = message.pop("session", "")  # The coordinator's own heartbeat names no session.
 
         if message.get("over"):
             self._end_session(name)
@@ -113,7 +113,7 @@ class Sessions:
             threading.Thread(target=session.end, name=_UNDO_THREAD_NAME).start()
 
     def _send_reply(self, name: str, reply: dict[str, Any]) -> None:
-        """Write one complete line, however slow the link is."""
+        """Write one complete line, however slow the network is."""
         line = json.dumps({"session": name, **reply}).encode() + b"\n"
         unsent = memoryview(line)
 

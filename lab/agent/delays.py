@@ -45,7 +45,7 @@ class Delays:
             self._programs[queue] = program
 
     def counters(self, queue: int) -> dict[str, float]:
-        """Return what the program of a queue has counted, or nothing if it is not running."""
+        """Ask the program of a queue for its counters. They are empty if it is not running."""
         with self._lock:
             program = self._programs.get(queue)
             if program is None or program.poll() is not None:
@@ -68,4 +68,5 @@ class Delays:
 def _command_line(node: Node, queue: int, settings: Mapping[str, float]) -> list[str]:
     in_node_network = ["nsenter", f"--target={node.pid}", "--net", "--"]
     arguments = json.dumps({"number": queue, **settings})
+    # With -I and -S, Python loads nothing but its standard library.
     return [*in_node_network, sys.executable, "-I", "-S", str(PROGRAM_FILE), arguments]

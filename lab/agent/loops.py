@@ -1,8 +1,9 @@
 """Runs *loops*, the background shell scripts that faults keep running in nodes until they heal.
 
-A loop is a child of the agent, so it is outside the nodes' CPU caps unless it is *charged* to a
-cgroup of its node. Its shell has the loop's name as the last argument, so any session can find and
-end the loop, also after the session that started it has died.
+A loop is a child of the agent, so it does not use a node's CPU quota unless it is *charged* to a
+cgroup of that node. Its shell has the loop's name as the last argument, so any agent process can
+find and end the loop, also after the one that started it has died. A *session* here is a Unix
+session: each shell gets a new one, which its children share.
 """
 
 import subprocess
@@ -22,12 +23,12 @@ from .processes import (
 )
 
 START_STOP_TIMEOUT_S = 8.0
-"""A killed process outside its node's cap exits within milliseconds, and healing a fault may take
+"""A killed process outside its node's quota exits within milliseconds, and healing a fault may take
 10 s in all."""
 
 
 class Loops:
-    """Starts, finds and ends the loops on this machine, and reaps those of this session."""
+    """Starts, finds and ends the loops on this machine, and reaps those that it has started."""
 
     def __init__(self) -> None:
         self._started: list[subprocess.Popen[bytes]] = []
@@ -59,15 +60,14 @@ class Loops:
                 child.stdin.close()  # This ends the wait in `read`.
 
     def pids(self, name: str) -> list[int]:
-        """Return the running processes of a loop."""
-        # Polling reaps the children that have exited.
+        """Reap the children that have exited, and return the running processes of a loop."""
         self._started = [child for child in self._started if child.poll() is None]
 
         session_ids = loop_shells(name).values()
         return [process.pid for process in find_by_session(session_ids)]
 
     def charged_pids(self) -> set[int]:
-        """Return the processes of this session's loops whose CPU is charged to a node."""
+        """Return the processes of the charged loops that this object has started."""
         pids: set[int] = set()
         for child in self._charged:
             if child.poll() is None:
@@ -88,7 +88,7 @@ class Loops:
 
 
 def _await_shells(name: str, session_id: int) -> list[int]:
-    """Wait until a new loop has shells in this Unix session, and return their pids."""
+    """Wait until a new loop has shells in this session, and return their pids."""
     deadline_s = time.monotonic() + START_STOP_TIMEOUT_S
     while True:
         pids = [pid for pid, session in loop_shells(name).items() if session == session_id]

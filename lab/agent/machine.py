@@ -24,6 +24,7 @@ SPEED_TRIALS = 10
 """A shared core can switch between full and half speed several times a second, so one trial does
 not show its capacity."""
 SPEED_TRIAL_PAUSE_S = 0.1
+_SQUARES_PER_TRIAL = 20_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +32,7 @@ class MachineCpu:
     """Holds the machine's CPU seconds since boot, summed over all cores.
 
     The hypervisor gave the stolen seconds to other machines. `lab_s` counts what the lab has used.
-    It is None where the lab cannot come before other work, as on an existing cluster.
+    It is None where the lab has no cgroup to give it priority, as on an existing cluster.
     """
 
     idle_s: float
@@ -44,7 +45,7 @@ class MachineCpu:
 
         That is the idle time, or the time that the lab can take from other work, if that is more.
         """
-        all_s = max(self.all_s - before.all_s, 1e-9)
+        all_s = max(self.all_s - before.all_s, 1e-9)  # Two readings may fall within one tick.
         idle_share = (self.idle_s - before.idle_s) / all_s
         if self.lab_s is None or before.lab_s is None:
             return idle_share
@@ -86,7 +87,7 @@ def idle_and_total_cpu_seconds() -> dict[str, tuple[float, float]]:
 
 
 def fixed_work_cpu_s(cores: Sequence[int] = (), pause_s: float = SPEED_TRIAL_PAUSE_S) -> float:
-    """Return the mean CPU time of a short loop. The time that it waits for a core does not count.
+    """Run a short loop `SPEED_TRIALS` times, with pauses, and return its mean CPU time.
 
     The trials take turns on `cores`, because cores can differ in kind and in clock. Without
     `cores`, the kernel chooses.
@@ -97,7 +98,7 @@ def fixed_work_cpu_s(cores: Sequence[int] = (), pause_s: float = SPEED_TRIAL_PAU
         core = cores[trial % len(cores)] if cores else None
         with _running_on(core):
             before_s = time.thread_time()
-            sum(number * number for number in range(20_000))
+            sum(number * number for number in range(_SQUARES_PER_TRIAL))
             used_s += time.thread_time() - before_s
     return used_s / SPEED_TRIALS
 

@@ -169,7 +169,7 @@ class Node:
         except OSError:
             return False
 
-    # These methods measure.
+    # Measuring
 
     def cpu(self) -> CpuCounters:
         # Reading the pods' time first keeps it below the node's total.
@@ -199,6 +199,7 @@ class Node:
     def cgroup_memory_bytes(self, group: str) -> int | None:
         """Return the anonymous memory of a cgroup, or None if the kernel does not count it."""
         if self._is_v1:
+            # The memory controller has the same path in a hierarchy of its own.
             parts = ["memory" if part == "cpu" else part for part in self._cpu_folder.parts]
             folder = Path(*parts, group)
             counter = "total_rss"
@@ -263,7 +264,7 @@ class Node:
                 seconds_by_group[os.path.relpath(folder, self._cpu_folder)] = seconds
         return seconds_by_group
 
-    # These methods read and change the caps, weights and cores.
+    # Reading and changing the caps, weights and cores
 
     def cpu_settings(self, group: str = "") -> CpuSettings:
         """Return the node's cores, and the cap of the node or of a cgroup within it."""
@@ -304,7 +305,7 @@ class Node:
     def cpu_weight(self, group: str) -> float:
         """Return the CPU weight of a cgroup in systemd's CPUWeight units, whose default is 100."""
         folder = self._cpu_folder / group
-        if self._is_v1:
+        if self._is_v1:  # There, the default is 1024 shares.
             return int(_read_cgroup_file(folder / "cpu.shares")) * 100 / 1024
         return float(int(_read_cgroup_file(folder / "cpu.weight")))
 
@@ -360,7 +361,7 @@ class Node:
                 break
         return _parse_cpu_list(_read_cgroup_file(file))
 
-    # These methods run programs in the node.
+    # Running programs in the node
 
     def move_to_cgroup(self, pid: int, group: str) -> None:
         """Move a process into a cgroup, so that it uses that cgroup's CPU and the node's cores."""

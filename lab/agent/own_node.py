@@ -30,13 +30,13 @@ LAB_FILES_DIR = "var/lib/cascade-lab"
 """The lab's pods store their files in this folder of a node (manifests/workload/app.yaml)."""
 
 KUBELET_PROGRAMS = ("kubelet", "k3s-agent", "k3s-server", "kubelite")
-RUNTIME_SOCKETS = (
+USUAL_RUNTIME_PATHS = (
     "run/k3s/containerd/containerd.sock",
     "run/crio/crio.sock",
     "run/cri-dockerd.sock",
     "run/containerd/containerd.sock",
 )
-"""Runtimes usually listen here. These sockets are tried after any in the kubelet's settings."""
+"""The runtime's socket is looked for here, after any path in the kubelet's settings."""
 ENDPOINT_PATTERN = re.compile(
     r"""container-?runtime-?endpoint["']?[\s=:"']+(?:unix://)?(?:/var(?=/run/))?/([^\s"',]+)""",
     re.IGNORECASE,
@@ -65,6 +65,10 @@ def lab_pod_uids(host: Path = HOST_ROOT) -> list[str]:
 class OwnNode(Node):
     """Represents the agent's own node on cgroup v1 or v2.
 
+    `Node.__init__` looks for the node's container, and this node has none. So this constructor
+    replaces it, and sets only the attributes that the allowed commands need. The inherited methods
+    that need more, such as `pin`, belong to commands that `OwnNodeHandlers` refuses.
+
     Attributes:
         socket: is the path of the container runtime's socket, relative to `root`.
 
@@ -73,7 +77,6 @@ class OwnNode(Node):
     """
 
     def __init__(self, host: Path = HOST_ROOT, proc: Path = PROC) -> None:
-        # `Node.__init__` is not called, because it looks for a container.
         self.root = host
         self.program_root = Path("/")
         self._proc = proc
@@ -93,7 +96,8 @@ class OwnNode(Node):
         self._pods_group = str(pods_folder.relative_to(self._cpu_folder))
 
         self.socket, runtime_pid = self._find_runtime()
-        self._group_by_kind_path = {
+        # The lab names these cgroups by the paths that they have on kind.
+        self._real_group_by_alias = {
             PODS: self._pods_group,
             KUBELET: self._find_cgroup_of(kubelet_pid),
             RUNTIME: self._find_cgroup_of(runtime_pid),
@@ -115,25 +119,25 @@ class OwnNode(Node):
         return replace(super().cpu(), services_used_s=services_used_s)
 
     def cgroup_used_s(self, group: str) -> float:
-        """Return the CPU seconds of a cgroup. `PODS`, `KUBELET` and `RUNTIME` work here too."""
-        return super().cgroup_used_s(self._group_by_kind_path.get(group, group))
+        """Return the CPU seconds of a cgroup, given its real path or an alias such as `PODS`."""
+        return super().cgroup_used_s(self._real_group_by_alias.get(group, group))
 
     def move_to_cgroup(self, pid: int, group: str) -> None:
-        """Do nothing: a loop belongs to the agent's pod, so it already uses the CPU of the pods."""
+        """Do nothing: a fault's script runs in the agent's pod, so it uses the pods' CPU anyway."""
 
     def command_in_node(self, argv: Sequence[str]) -> list[str]:
-        """Return the command line that runs `argv` in the agent's container."""
+        """Return `argv` for the agent's container, with the shims before the script of `sh -c`."""
         command = []
-        is_script = False
+        follows_script_option = False
         for argument in argv:
-            command.append(PGREP_PKILL_SHIMS + argument if is_script else argument)
-            is_script = argument in ("-c", "-ec")
+            command.append(PGREP_PKILL_SHIMS + argument if follows_script_option else argument)
+            follows_script_option = argument in ("-c", "-ec")
         return command
 
     def cpu_left(self) -> dict[str, float]:
         """Return the node's `cores`, and the `kept_cores` of kubelet and runtime under load."""
         pods_share = self._pods_share()
-        cores = min(os.cpu_count() or 1, self._cap_cores() or math.inf)
+        cores = min(os.cpu_count() or 1, self._quota_cores_or_zero() or math.inf)
         return {"cores": round(cores, 3), "kept_cores": round(cores * (1 - pods_share), 4)}
 
     def _pods_share(self) -> float:
@@ -159,8 +163,8 @@ class OwnNode(Node):
         return share
 
     def _service_groups(self) -> set[Path]:
-        """Return the cgroups of the kubelet and the runtime. On k3s, both have the same one."""
-        return {Path(self._group_by_kind_path[name]) for name in (KUBELET, RUNTIME)}
+        """Return the cgroups of the *services*, kubelet and runtime. On k3s, they share one."""
+        return {Path(self._real_group_by_alias[name]) for name in (KUBELET, RUNTIME)}
 
     def _services_used_s(self) -> float | None:
         """Return the CPU seconds of kubelet and runtime, or None if their cgroups hold the pods."""
@@ -170,10 +174,11 @@ class OwnNode(Node):
 
         # A cgroup within the other one would be counted twice.
         outer_groups = [group for group in groups if groups.isdisjoint(group.parents)]
+        # These paths are real. This class's override would misread one that equals an alias.
         return sum(Node.cgroup_used_s(self, str(group)) for group in outer_groups)
 
-    def _cap_cores(self) -> float:
-        """Return the node's CPU cap, or 0. Only a node that is itself a container can have one."""
+    def _quota_cores_or_zero(self) -> float:
+        """Return the node's CPU quota. Only a node that is itself a container can have one."""
         try:
             cap_cores, _ = self._read_cap()
         except CommandFailed:  # The root cgroup of a real machine has no cpu.max.
@@ -182,8 +187,8 @@ class OwnNode(Node):
 
     def _find_runtime(self) -> tuple[str, int]:
         """Return the runtime's socket, and the pid of the process that listens on it."""
-        named_sockets = ENDPOINT_PATTERN.findall(self._read_kubelet_settings())
-        for path in (*named_sockets, *RUNTIME_SOCKETS):
+        configured_paths = ENDPOINT_PATTERN.findall(self._read_kubelet_settings())
+        for path in (*configured_paths, *USUAL_RUNTIME_PATHS):
             with contextlib.suppress(OSError):
                 return path, _listener_pid(self.root / path)
 
@@ -254,12 +259,11 @@ class OwnNodeHandlers(Handlers):
     def runtime_latency_s(
         self, node: str, socket: str, timeout_s: float, container: str = ""
     ) -> float:
-        """Time a call to the runtime. The node knows its socket, so `socket` is ignored."""
+        """Time a call to the runtime, at the path that the node has found instead of `socket`."""
         socket = self._node(node).socket
         return super().runtime_latency_s(node, socket, timeout_s, container)
 
     def consul_agents(self) -> list[str]:
-        """Return the names of the Consul agents in the lab's pods."""
         consuls = processes.find_by_program(lab_pod_uids(), "consul")
         names = [agent_name(process.pid) for process in consuls]
         return [name for name in names if name]

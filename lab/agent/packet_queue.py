@@ -52,6 +52,7 @@ MESSAGE_TYPE_OFFSET = 4
 PACKET_ID_OFFSET = 24
 
 RECEIVE_BUFFER_BYTES = 16 * 1024 * 1024
+KERNEL_QUEUE_PACKETS_MAX = 2**20
 HELD_PACKETS_MAX = 20_000
 """Further packets pass at once, and are counted. Each held packet occupies the kernel's memory."""
 JITTER_PERIOD_S_MIN = 0.1
@@ -78,7 +79,7 @@ class KernelQueue:
         self._bind()
 
     def receive(self) -> int | None:
-        """Return the id of the next packet, or None for any other message."""
+        """Wait for a message, and return its packet's id, or None if it is about no packet."""
         message = self.socket.recv(4096)
         (message_type,) = struct.unpack_from("=H", message, MESSAGE_TYPE_OFFSET)
         if message_type != PACKET_MESSAGE:
@@ -99,7 +100,7 @@ class KernelQueue:
         settings = {
             NFQA_CFG_CMD: struct.pack("!BxH", NFQNL_CFG_CMD_BIND, 0),
             NFQA_CFG_PARAMS: struct.pack("!IB", 0, NFQNL_COPY_META),
-            NFQA_CFG_QUEUE_MAXLEN: struct.pack("!I", 2**20),
+            NFQA_CFG_QUEUE_MAXLEN: struct.pack("!I", KERNEL_QUEUE_PACKETS_MAX),
             NFQA_CFG_MASK: flags,
             NFQA_CFG_FLAGS: flags,
         }
@@ -114,7 +115,8 @@ class KernelQueue:
                 raise OSError(error_number, os.strerror(error_number))
 
     def _send(self, message_type: int, attributes: dict[int, bytes], flags: int) -> None:
-        body = struct.pack("!BBH", 0, 0, self._number)
+        body = struct.pack("!BBH", 0, 0, self._number)  # Family, version and queue: nfgenmsg.
+        # An attribute has 4 bytes of length and type, and its value is padded to a multiple of 4.
         for attribute_type, value in attributes.items():
             padding = bytes(-len(value) % 4)
             body += struct.pack("=HH", 4 + len(value), attribute_type) + value + padding
@@ -147,7 +149,6 @@ class Delay:
         self.counters = {"held": 0, "dropped": 0, "not_held": 0, "held_s": 0.0}
 
     def admit(self, packet_id: int, now_s: float) -> None:
-        """Hold, drop or pass a new packet."""
         # A gap in the ids means that the kernel has passed packets that did not fit the socket.
         self.counters["not_held"] += packet_id - self._last_packet_id - 1
         self._last_packet_id = packet_id
@@ -165,7 +166,7 @@ class Delay:
             self._held.append((due_s, now_s, packet_id))
 
     def release(self, now_s: float, *, everything: bool = False) -> float | None:
-        """Accept the packets that are due, and return the time until the next one is, if any."""
+        """Accept the due packets. Return the seconds until the next, or None if none is held."""
         last_released_id = None
         wait_s = None
         while self._held:

@@ -24,7 +24,8 @@ DEFAULT_WEIGHT = 100
 """Weights are in systemd's CPUWeight units on both cgroup versions."""
 _DEFAULT_V1_SHARES = 1024
 PROCESSES_WEIGHT = 1600
-"""The lab's own processes weigh as much as the core node, so no probe waits for an app node."""
+"""The lab's own processes weigh as much as the node of Kafka and Consul's servers, so that no probe
+waits for the nodes of the app."""
 
 LAB_ADDRESS_PREFIX = "198.19."
 """Docker's proxy for a published port of the lab leads to such an address."""
@@ -151,14 +152,14 @@ def _remove_subgroup(subgroup: Path, root: Path) -> None:
             _move_processes_back(subgroup, root)
             subgroup.rmdir()
         except OSError as error:
-            # A busy subgroup has a new process. If the root takes none, the subgroup stays until
-            # `lab down`, without a weight.
+            # EBUSY means that the subgroup has a new process, or that the root cgroup accepts none.
+            # In the second case, the subgroup stays until `lab down`, without a weight.
             if error.errno == errno.EBUSY:
                 continue
             # A subgroup vanishes if another session is undoing the priority too.
             if error.errno not in (errno.ENOENT, errno.ENODEV):
                 raise
-        return
+        return  # The subgroup is gone.
 
 
 def _move_processes_back(subgroup: Path, root: Path) -> None:

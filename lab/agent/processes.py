@@ -25,6 +25,7 @@ START_TIME_TOLERANCE_S = 2.0
 POD_CGROUP_PATTERN = re.compile(r"[-/]pod([0-9a-f_-]{36})\b")
 """This matches the uid in a pod's cgroup, where systemd replaces `-` by `_`."""
 LOOP_PREFIX = "lab-"
+"""A *loop* is a shell script that a fault keeps running (`loops`). Its name begins with this."""
 ENDED_STATES = ("Z", "X")
 """A process in one of these states has exited. A zombie stays until its parent reaps it."""
 
@@ -97,7 +98,7 @@ def find_by_session(session_ids: Collection[int], proc: Path = PROC) -> list[Pro
 
 
 def loop_shells(name: str, proc: Path = PROC) -> dict[int, int]:
-    """Map the pid of each shell of a loop (`loops`) to its session id, which its children share.
+    """Map the pid of each shell of a loop to its session id, which its children share.
 
     Raises:
         CommandFailed: the name lacks the lab's prefix. Many other programs start a shell as
@@ -110,7 +111,7 @@ def loop_shells(name: str, proc: Path = PROC) -> dict[int, int]:
     session_by_pid = {}
     for pid in all_pids(proc):
         argv = cmdline(pid, proc)
-        if argv[3:] == [name] and argv[1] == "-c":
+        if argv[3:] == [name] and argv[1] == "-c":  # This is sh -c SCRIPT NAME.
             stat = _read_stat(pid, proc)
             if stat:
                 session_by_pid[pid] = int(stat[_STAT_SESSION])
@@ -178,7 +179,7 @@ def kill_all(find: Callable[[], list[Process]], within_s: float) -> list[Process
     deadline_s = time.monotonic() + within_s
     while targets := find():
         send_signal(targets, signal.SIGKILL)
-        # A killed process needs CPU to exit, so it is moved out of its node's cap.
+        # A killed process needs CPU to exit, so it is moved out of its node's CPU quota.
         for process in targets:
             _move_to_root_cgroup(process.pid)
 

@@ -74,12 +74,12 @@ def command(
 
     Args:
         on_existing: allows the command on the nodes of an existing cluster.
-        core_only: sends a command that names no node to the core node only.
+        core_only: sends a command that names no node only to the *core* node, which runs Kafka.
         merge: combines the replies of several nodes into one.
         wait_s: sets how long the client waits for the reply, in addition to the command's own
             `timeout_s` parameter, if any.
-        skip_on_exit: marks a slow, read-only command, which a closing session does not wait for
-            before it undoes its faults.
+        skip_on_exit: marks a slow, read-only command. When the client has gone, the agent undoes
+            its faults without waiting for such a command.
 
     Raises:
         TypeError: several nodes can reply with a value, and `merge` is missing.

@@ -33,6 +33,7 @@ _RTN_BLACKHOLE = 6
 _RTA_DST = 1
 _RTA_PRIORITY = 6
 
+_SEQUENCE_NUMBER = 1
 _MESSAGE_HEADER = struct.Struct("=IHHII")
 """A netlink message starts with its length, type, flags, sequence number and sender."""
 
@@ -66,6 +67,7 @@ def set_blackhole_route(cidr: str, *, present: bool) -> None:
         kernel.sendall(request)
         reply = kernel.recv(4096)
 
+    # The acknowledgement has the negated errno after its header, or 0 on success.
     error_number = -struct.unpack_from("=i", reply, _MESSAGE_HEADER.size)[0]
     if error_number not in (0, already_done):
         raise OSError(error_number, os.strerror(error_number))
@@ -82,7 +84,7 @@ def has_blackhole(cidr: str) -> bool:
 def _encode_request(message_type: int, flags: int, body: bytes) -> bytes:
     length = _MESSAGE_HEADER.size + len(body)
     all_flags = _NLM_F_REQUEST | _NLM_F_ACK | flags
-    return _MESSAGE_HEADER.pack(length, message_type, all_flags, 1, 0) + body
+    return _MESSAGE_HEADER.pack(length, message_type, all_flags, _SEQUENCE_NUMBER, 0) + body
 
 
 def _encode_route(network: IPv4Network, protocol: int) -> bytes:

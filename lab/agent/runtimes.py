@@ -79,6 +79,7 @@ def encode_request(container: str = "") -> bytes:
         message = b""
     grpc_prefix = struct.pack(">BI", 0, len(message))
 
+    # Stream 0 is the connection itself, and stream 1 is the client's first call.
     return (
         _HTTP2_PREFACE
         + _encode_frame(_SETTINGS_FRAME, flags=0, stream=0, payload=b"")

@@ -25,7 +25,7 @@ _WORDS_COMPARED = 8
 
 
 def read_kubelet_log(node: Node, since_utc_s: float) -> list[str]:
-    """Return the kubelet's journal since this Unix time. journalctl runs outside the node's cap.
+    """Return the kubelet's journal since this Unix time, without using the node's own CPU quota.
 
     Raises:
         CommandFailed: journalctl failed.
@@ -101,22 +101,24 @@ def fit_lines(lines: Sequence[str], bytes_max: int) -> tuple[str, int]:
     blocking query, so the end would have nothing else. Instead, the messages that repeat most
     within ten seconds are dropped first, and then the oldest. Each line must start with its time.
     """
-    repetitions = _number_repetitions(lines)
+    repetitions = _repetition_numbers(lines)
     best_first = sorted(range(len(lines)), key=lambda index: (repetitions[index], -index))
 
+    # The sum includes the lines that do not fit. So the first of them ends the selection, and no
+    # worse line gets in just because it is shorter.
     kept_indexes = []
-    total_bytes = 0
+    bytes_up_to_here = 0
     for index in best_first:
-        total_bytes += len(lines[index].encode()) + 1
-        if total_bytes <= bytes_max:
+        bytes_up_to_here += len(lines[index].encode()) + 1
+        if bytes_up_to_here <= bytes_max:
             kept_indexes.append(index)
 
     text = "".join(f"{lines[index]}\n" for index in sorted(kept_indexes))
     return text, len(lines) - len(kept_indexes)
 
 
-def _number_repetitions(lines: Sequence[str]) -> list[int]:
-    """Return for each line how often its message has occurred in its ten seconds, up to there."""
+def _repetition_numbers(lines: Sequence[str]) -> list[int]:
+    """Number the copies of each message within ten seconds: lines A, A, B, A give 1, 2, 1, 3."""
     counts: Counter[tuple[str, ...]] = Counter()
     repetitions = []
     for line in lines:

@@ -35,11 +35,12 @@ class Session:
         self._in_flight: list[threading.Event] = []
         """Each command that `end` must wait for sets its event when it has been executed."""
 
+        # An earlier session of the same lab process may have died with open faults.
         handlers.undo.adopt(any_owner=False)
         threading.Thread(target=self._undo_overdue_faults, daemon=True).start()
 
     def submit(self, request: dict[str, Any]) -> None:
-        """Start to execute a command in the background."""
+        """Start a command in the background. Only one thread may submit, and not after `end`."""
         declaration = COMMANDS.get(request[COMMAND_KEY])
         request_id = request.pop("id")
         executed = threading.Event()
@@ -73,7 +74,7 @@ class Session:
             cause = f"{type(error).__name__}: {error}"
             reply["failed"] = [f"execute {request[COMMAND_KEY]}", cause]
         finally:
-            executed.set()  # Undoing must not wait for a reply on a slow link.
+            executed.set()  # Undoing must not wait for a reply on a slow network.
 
         with self._reply_lock:
             self._send_reply(reply)

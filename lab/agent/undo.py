@@ -3,9 +3,9 @@
 So a fault ends even if the lab dies: the agent runs the commands when the session ends, or when the
 fault's deadline has passed.
 
-A session locks its undo files, so an unlocked file belongs to a dead session. The next session of
-the same *owner* (the client process) adopts such a file, and so does any session that receives
-`undo_all`. Other sessions, such as that of `lab status`, leave it alone.
+A *session* is one connection of a lab process, its *owner*. A session locks its undo files, so an
+unlocked file belongs to a dead one. The owner's next session adopts such a file, and so does any
+session that receives `undo_all`. Other sessions, such as that of `lab status`, leave it alone.
 """
 
 import contextlib
@@ -60,6 +60,7 @@ class Undo:
         self._folder = folder
         self._faults: dict[str, _OpenFault] = {}
         self._attempts: dict[str, Future[bool]] = {}
+        # The lock guards each change of the two dictionaries. Loops over them work on a copy.
         self._lock = threading.Lock()
         self._pool = ThreadPoolExecutor(UNDO_THREADS)
 
@@ -94,18 +95,18 @@ class Undo:
 
     def run_all(self) -> list[str]:
         """Undo every fault of this session, and return the names of the faults that remain."""
-        attempts = {name: self._ensure_attempt(name) for name in list(self._faults)}
+        attempts = {name: self._get_or_start_attempt(name) for name in list(self._faults)}
         return [name for name, attempt in attempts.items() if not attempt.result()]
 
     def start_overdue(self) -> None:
         """Start to undo the faults whose deadline has passed."""
         for name, fault in list(self._faults.items()):
             if fault.deadline_s <= time.monotonic():
-                self._ensure_attempt(name)
+                self._get_or_start_attempt(name)
 
     def _adopt_file(self, path: Path, *, any_owner: bool) -> None:
-        with contextlib.ExitStack() as unless_adopted:
-            file = unless_adopted.enter_context(path.open("r+", encoding="utf-8"))
+        with contextlib.ExitStack() as on_exit:
+            file = on_exit.enter_context(path.open("r+", encoding="utf-8"))
             fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
             record = json.load(file)
 
@@ -113,9 +114,9 @@ class Undo:
                 return  # The file's session has just cleared the fault.
             if any_owner or record["owner"] == self._owner:
                 self._faults[record["name"]] = _OpenFault(file, record["orders"], record["by_s"])
-                unless_adopted.pop_all()
+                on_exit.pop_all()  # The file stays open, and so stays locked.
 
-    def _ensure_attempt(self, name: str) -> Future[bool]:
+    def _get_or_start_attempt(self, name: str) -> Future[bool]:
         with self._lock:
             attempt = self._attempts.get(name)
             if attempt is None or attempt.done():

@@ -22,7 +22,7 @@ Usage = tuple[float, int | None, int | None]
 
 
 class CgroupUsage:
-    """Reads the usage of cgroups. It keeps their paths: a search costs far more than a read."""
+    """Reads the usage of cgroups, and caches their paths, since a search costs more than a read."""
 
     def __init__(self, proc: Path = PROC) -> None:
         self._proc = proc
@@ -53,6 +53,7 @@ class CgroupUsage:
         except CommandFailed:
             return None
 
+        # Any process of the container shows its file system.
         container_root = self._proc / str(pids[0]) / "root"
         return cpu_s, memory_bytes, _disk_bytes(container_root / STATE_DIR)
 
