@@ -1,8 +1,8 @@
-"""Measures the log backlog (link 1) of any shipper, from the lines that have arrived in Kafka.
+"""Measures the log backlog of any shipper, from the lines that have arrived in Kafka.
 
-The pods number their lines, and count them in their tallies (`lab.logs.tally`). A pod's *backlog*
-is what it wrote after its latest line in the topic, so dropped lines are no part of it. Its
-*undelivered* lines are all that are not in the topic, dropped or not.
+Each pod numbers its lines, and counts them in a file, its *tally* (`lab.logs.tally`). A pod's
+*backlog* is what it wrote after its latest line in the topic, so dropped lines are no part of it.
+Its *undelivered* lines are all that are not in the topic, dropped or not.
 """
 
 import contextlib
@@ -86,6 +86,7 @@ class BacklogProbe:
         return [*readings, Reading("log_backlog_bytes_max", "pod-max", worst_bytes)]
 
     def _read_topics(self) -> list[Reading]:
+        """Update `topics`. The empty result only satisfies the poller, which expects readings."""
         # Nothing arrives while Kafka is away. The count at the run's end reports a lasting error.
         with contextlib.suppress(LabError):
             self.topics.poll(TOPIC_POLL_TIMEOUT_S)

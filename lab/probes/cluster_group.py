@@ -18,7 +18,7 @@ from lab.probes.pods import Pod, PodWatch
 from lab.probes.table import ProbeContext, kubernetes_watches, standard_probes, standard_watches
 
 ANSWERS_INTERVAL_S = 1.0
-"""This resolution is enough for gaps of 30 s, and reading the tallies costs 2 ms of CPU."""
+"""This resolution is enough for gaps of 30 s, and reading the pods' counters costs 2 ms of CPU."""
 
 
 def group_watches(contexts: Sequence[ProbeContext]) -> list[Watch]:
@@ -32,6 +32,7 @@ def group_watches(contexts: Sequence[ProbeContext]) -> list[Watch]:
 
 def group_probes(contexts: Sequence[ProbeContext]) -> list[Probe]:
     """Return the standard probes for all clusters together, except Vault, balancer and deploys."""
+    # The type is Any because the object takes the place of two unrelated classes.
     all_clusters: Any = _CombinedWatches(
         pod_watches=[context.pod_watch for context in contexts],
         node_watches=[context.node_watch for context in contexts],

@@ -1,6 +1,6 @@
-"""Measures how Consul slows down (link 6): its latency, its elections, and its servers' load.
+"""Measures how Consul slows down: its latency, its elections, and its servers' load.
 
-The latency probes all read or write one small key. The servers' CPU may be capped, so the other
+The latency probes all read or write one small key. The servers' CPU may be limited, so the other
 probes take care to ask them as little as possible.
 """
 
@@ -29,7 +29,7 @@ PROBE_KV_KEY = "lab/probe"
 HTTP_PORT = 8500
 REQUEST_TIMEOUT_S = 10.0
 """Without a leader, Consul answers only after 7 s (`rpc_hold_timeout`)."""
-POLLS_PER_TERM = 2
+POLLS_PER_TERM_READ = 2
 """Raft's term is read less often than the leader, because it comes with 20 kB of other facts."""
 CPU_SERIES = ("consul_cpu_cores", "consul_throttled_ratio")
 
@@ -97,10 +97,11 @@ class _ElectionCounter:
     def __init__(self, client: ConsulClient) -> None:
         self._client = client
         self._poll_numbers = itertools.count()
-        self._leader = ""
+        self._leader = ""  # Consul, too, reports "" while there is no leader.
         self._leaders_seen = 0
         self._term: int | None = None
-        self._is_next_term_counted = False
+        # This is set after a new leader was counted whose term has not been read yet.
+        self._has_counted_next_term = False
 
     def count(self) -> int:
         """Poll the server, and return the number of elections so far.
@@ -113,7 +114,7 @@ class _ElectionCounter:
 
         is_new_leader = leader not in ("", self._leader)
         is_new_term = term is not None and self._term is not None and term > self._term
-        is_reelected = bool(leader) and is_new_term and not self._is_next_term_counted
+        is_reelected = bool(leader) and is_new_term and not self._has_counted_next_term
         if is_new_leader or is_reelected:
             self._leaders_seen += 1
         self._leader = leader
@@ -121,17 +122,17 @@ class _ElectionCounter:
         if term is not None:
             # The leader is read after the term, so its election may only show in the next term.
             had_term = self._term is not None
-            self._is_next_term_counted = is_new_leader and had_term and not is_new_term
+            self._has_counted_next_term = is_new_leader and had_term and not is_new_term
             self._term = max(term, self._term or 0)
         elif is_new_leader:
-            self._is_next_term_counted = True
+            self._has_counted_next_term = True
 
         if not leader:
             raise Unavailable("find Consul's leader", "no leader")
-        return self._leaders_seen - 1
+        return self._leaders_seen - 1  # The first leader was elected before the run.
 
     def _read_term_if_due(self) -> int | None:
-        if next(self._poll_numbers) % POLLS_PER_TERM != 0:
+        if next(self._poll_numbers) % POLLS_PER_TERM_READ != 0:
             return None
         try:
             return self._client.last_log_term()
@@ -145,7 +146,7 @@ def server_proxy_path(server: str, path: str) -> str:
 
 
 def applied_index(kube: Kube, server: str) -> Probe:
-    """Return a probe of the Raft index of the last of `server_writes` that a server has applied."""
+    """Return a probe of how far a server has applied Raft's log, as seen in the probes' key."""
     # A stale read shows the server's own state. `/v1/agent/self` has the exact index, but costs
     # more CPU, and a server whose Raft loop is stuck would not answer it.
     path = server_proxy_path(server, f"/v1/kv/{PROBE_KV_KEY}?stale=")

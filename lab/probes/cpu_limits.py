@@ -1,8 +1,8 @@
 """Reads the lab's CPU settings back during a run, and records those that someone else changes.
 
-The settings are the weights within each app node, the nodes' caps, and the lab's priority on its
-machine. A reload of the host's systemd, for example, resets the priority and rounds the caps up.
-The node agent reads the cgroups from outside, so no check waits for a starved node.
+The settings are the cgroups' weights within each app node, the nodes' *caps* (CPU quotas), and the
+lab's priority on its machine. A reload of the host's systemd, for example, resets the priority and
+rounds the caps up. The cgroups are read from outside, so no check waits for a starved node.
 """
 
 import math
@@ -48,7 +48,6 @@ class CpuWeightWatch:
                 self.check(emit)
 
     def check(self, emit: Emit) -> None:
-        """Read the weights of all app nodes once."""
         try:
             weights_by_node = self.nodes.cpu_weights_by_node(self.app_nodes, self.wanted)
             why_missing = "the cgroup of its pods cannot be read"
@@ -139,6 +138,7 @@ class CpuSettingsWatch:
         caps = dict(self.planned_caps())
         for entry in self.ledger.open_entries():
             if entry.fault in ADD_CPU_ACTIONS:
+                # The baseline's keys include the nodes whose caps the action has raised.
                 for node in caps.keys() & entry.record["baseline"].keys():
                     caps[node] *= entry.record["settings"]["factor"]
         return caps

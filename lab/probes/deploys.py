@@ -1,8 +1,8 @@
-"""Makes a real deploy every few seconds, and records the step at which it fails (link 9).
+"""Makes a real deploy every few seconds, and records the step at which it fails.
 
 A deploy needs Vault, Consul and the load balancer. It gets a token from Vault, registers a *canary*
 instance in Consul, and waits for the canary's first response through the balancer. Then it
-deregisters the canary and revokes the token. No pod is started: one program answers for all.
+deregisters the canary and revokes the token. No pod starts, as one program plays every canary.
 """
 
 import contextlib
@@ -29,15 +29,15 @@ from lab.probes.vault import NO_CREDENTIALS_REASON
 STEPS = ("token", "register", "serve", "deregister", "revoke")
 CANARY = "canary"
 CANARY_SERVICE = "workload-0-canary"
-"""A deploy changes a workload, so its service is on the workloads' branch of Consul's index
-(docs/cascade/chain.md). The balancer's template has the same name."""
+"""A deploy changes a workload, so the name has the workloads' prefix, which puts it on their branch
+of Consul's index (docs/cascade/chain.md). The balancer's template uses the same name."""
 POLL_S = 0.25
 """The balancer's template waits for at least 1 s of quiet, and each check costs it 0.1 ms."""
 
 
 @dataclass(frozen=True, slots=True)
 class IssuedToken:
-    """Holds a token and the Vault instance that issued it."""
+    """Holds a token and the Vault instance that issued it, which is also asked to revoke it."""
 
     vault: VaultClient
     token: SecretStr
@@ -70,6 +70,7 @@ class DeployProbe:
     name: str = "deploys"
     _poller: Poller = field(init=False)
     _instance_names: Iterator[str] = field(init=False)
+    # Up to four deploys run at once, each in a thread of its own, and share the fields below.
     _failures_by_step: Counter[str] = field(default_factory=Counter)
     _failures_lock: threading.Lock = field(default_factory=threading.Lock)
     _leftover_instances: queue.SimpleQueue[str] = field(default_factory=queue.SimpleQueue)
@@ -109,8 +110,8 @@ class DeployProbe:
             step = "revoke"
             issued.vault.revoke(issued.token)
         except LabError as error:
-            # The failure is counted after the clean-up. Other deploys can end meanwhile, and a
-            # total from before it would be lower than the one that they have reported.
+            # The totals are read after the slow clean-up. Other deploys can report theirs during
+            # it, and an older total would then make the series go backwards.
             self._clean_up(step, instance, issued)
             why = f"failed at {step}: {reason(error)}"
             return [Reading("deploy_ms", CANARY, None, why, step=step), *self._update_totals(step)]

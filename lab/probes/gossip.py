@@ -1,8 +1,8 @@
-"""Compares the gossip pool, as one Consul server sees it, with the agents that really run (link 5).
+"""Compares the gossip pool, as one Consul server sees it, with the agents that really run.
 
-The pool can be wrong in three ways. A *false positive* is a running agent that is marked as failed.
-A *missing* agent runs, but is not listed as alive. A *phantom* has rejoined after it had failed or
-left, although its process has ended.
+The *pool* is Consul's list of members, and can be wrong in three ways. A *false positive* is a
+running agent that is marked as failed. A *missing* agent runs, but is not listed as alive. A
+*phantom* has rejoined after it had failed or left, although its process has ended.
 """
 
 import threading
@@ -44,8 +44,8 @@ class MemberWatch:
     The client must keep its connection, so that all answers come from the same server.
 
     Attributes:
-        states: maps each member to alive, failed or left. It is replaced and never mutated, because
-            another thread reads it.
+        states: maps each member to alive, failed or left, and is None until the first answer. It is
+            replaced and never mutated, because another thread reads it.
         joins: how often a member has joined or rejoined.
         rejoins: how often a member has rejoined after it had failed or left.
         rejoined_members: the members that have done so.
@@ -56,7 +56,7 @@ class MemberWatch:
 
     def __init__(self, client: ConsulClient, running_agents: RunningAgents) -> None:
         self._client = client
-        self._once_departed: set[str] = set()
+        self._ever_departed: set[str] = set()
         self.running_agents = running_agents
         self.states: dict[str, str] | None = None
         self.joins = 0
@@ -90,7 +90,7 @@ class MemberWatch:
         self.problem = None
 
         if previous is None:
-            self._once_departed = states.keys() - _members_in_state(states, "alive")
+            self._ever_departed = states.keys() - _members_in_state(states, "alive")
         elif not stop.is_set():
             changes = {name: state for name, state in states.items() if previous.get(name) != state}
             self._record_changes(changes, emit)
@@ -107,11 +107,11 @@ class MemberWatch:
             return
 
         joined = _members_in_state(new_states, "alive")
-        rejoined = joined & self._once_departed
+        rejoined = joined & self._ever_departed
         self.joins += len(joined)
         self.rejoins += len(rejoined)
         self.rejoined_members |= rejoined
-        self._once_departed |= new_states.keys() - joined
+        self._ever_departed |= new_states.keys() - joined
 
         running = self.running_agents()
         for name, state in sorted(new_states.items()):

@@ -1,4 +1,4 @@
-"""Counts the running members that a random agent wrongly marks as failed (link 5).
+"""Counts the running members that a random Consul agent wrongly marks as failed.
 
 `gossip_fp` counts these false positives at any agent. But a starved agent misses acknowledgements
 that did arrive, so it marks others as failed because of its own trouble. `gossip_fp_minus`
@@ -44,6 +44,7 @@ def _measure_false_positives(agents: ConsulClient, running_agents: RunningAgents
         return missing(("gossip_fp", "gossip_fp_minus"), TARGET, reason(error))
 
     failed = {name for name, state in view.members.items() if state == "failed"}
+    # The running agents are looked up only if needed, because that scans the process table.
     false_positives = len(failed & running_agents()) if failed else 0
 
     if view.health_score == HEALTHY_SCORE:

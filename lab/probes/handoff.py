@@ -1,4 +1,4 @@
-"""Counts the gossip messages that Consul's agents dropped because their queue was full (link 5).
+"""Counts the gossip messages that Consul's agents dropped because their queue was full.
 
 Old and new gossip libraries differ here. Before August 2018 the *hand-off queue* was a FIFO list of
 1,024 messages, and any further message was lost. Since then, messages about live members are

@@ -1,4 +1,4 @@
-"""Measures whether Kafka answers (link 0), and how fast log lines arrive in it (link 1).
+"""Measures whether Kafka answers, and how fast log lines arrive in it.
 
 A frozen broker still accepts connections, so only an answer to a request counts.
 """

@@ -51,8 +51,9 @@ class EventWatch(Reflector):
             emit("kube_event", {"reason": reason, "object": subject, "message": message})
 
     def _remember_if_new(self, reason: str, subject: str) -> bool:
-        """Return whether the event is new, which it is again after `_DEDUPLICATE_S`."""
+        """Remember the event and return True, unless it was remembered within `_DEDUPLICATE_S`."""
         now_s = self._clock.now_s()
+        # An unknown event gets a time that is long enough ago to make it new.
         seen_at_s = self._seen_at_s.get((reason, subject), -_DEDUPLICATE_S)
         if now_s - seen_at_s < _DEDUPLICATE_S:
             return False

@@ -18,7 +18,7 @@ Processes = Mapping[int, tuple[str, float]]
 
 LOAD_COMMAND_PATTERN = re.compile(r"\bloadtests/\w+[.]py\b")
 """This matches the command lines of Locust and of the program that keeps blocking queries open."""
-ENGINE_COMMAND_PATTERN = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
+DOCKER_COMMAND_PATTERN = re.compile(r"\S*\b(dockerd|containerd|docker-proxy)\s")
 """This matches Docker's own programs, which are children of the lab if it started the daemon."""
 
 
@@ -58,7 +58,7 @@ class LabCpuProbe:
             used_s = max(0.0, cpu_s - before.counters.get(pid, 0.0))
             if LOAD_COMMAND_PATTERN.search(command):
                 load_s += used_s
-            elif not ENGINE_COMMAND_PATTERN.match(command):
+            elif not DOCKER_COMMAND_PATTERN.match(command):
                 lab_s += used_s
 
         elapsed_s = now_s - before.at_s

@@ -1,4 +1,4 @@
-"""Measures the load balancer's latency, and how far it lags behind Consul (link 8).
+"""Measures the load balancer's latency, and how far it lags behind Consul.
 
 The balancer's backends are rendered from Consul's catalog. The *config age* is the time since the
 loaded backends last matched the instances that pass Consul's health checks. It keeps growing while
@@ -15,9 +15,9 @@ from lab.probes.polling import latency, measured, missing, polling_probe, reason
 APP_SERVICE = "app"
 TARGET = "balancer"
 REQUEST_INTERVAL_S = 0.9
-"""Link 8 is judged over about 20 requests. The interval is not 1 s, because the probe shares the
-balancer's round robin with the users. At 4 requests a second, it would take every turn of two pods
-in ten, which would then log nothing."""
+"""The balancer is judged over about 20 requests. The interval is not 1 s, because the probe shares
+the round robin with the users. If they sent 4 requests a second, the probe would get every fifth
+turn, and always the same two pods of ten. Those pods would serve no user, and log nothing."""
 CONFIG_INTERVAL_S = 2.0
 """A change normally reaches the balancer within 1 to 3 s."""
 

@@ -25,9 +25,9 @@ from lab.probes.polling import SimpleProbe
 def split_agents_by_pool(
     running_agents: RunningAgents, experiment: Experiment
 ) -> tuple[RunningAgents, RunningAgents]:
-    """Return two functions: for the running agents of the main pool, and of the neighbour's pool.
+    """Return one function for the main cluster's Consul agents, and one for the neighbours'.
 
-    If there is only one gossip pool, both return all agents.
+    If all agents are in one *pool*, which is Consul's list of members, both return all of them.
     """
     neighbour = experiment.neighbour
     has_separate_neighbour = bool(neighbour.pods) and not neighbour.shares_the_pool
@@ -79,9 +79,10 @@ def neighbour_watches(context: NeighbourContext) -> list[Watch]:
 
 
 def neighbour_probes(context: NeighbourContext) -> list[Probe]:
-    """Return the probes of a neighbour's nodes (links 2 and 3) and agents (links 5 and 6)."""
+    """Return the probes of a neighbour's nodes and of its Consul agents."""
     cluster = context.cluster
     clock = cluster.clock
+    # With `keep=False`, a client opens a new connection for each request.
     agents = ConsulClient(context.agents_port, timeout_s=10.0, keep=False)
 
     probes: list[Probe] = [

@@ -1,4 +1,4 @@
-"""Measures the nodes' health as the API server sees it (links 2 and 3).
+"""Measures the nodes' health as the API server sees it.
 
 Each kubelet renews a *lease* every 2 s, as its heartbeat. The time since the last renewal is the
 *lease gap*. Once the gap exceeds the grace period, Kubernetes sets the node's Ready condition to
@@ -87,7 +87,7 @@ class LeaseWatch(Reflector):
         self._renewals: dict[str, datetime] = {}
 
     def renewals(self) -> dict[str, datetime]:
-        """Return the time of each node's last renewal."""
+        """Return a copy of the cache, which the watch's thread keeps changing."""
         return dict(self._renewals)
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
@@ -105,7 +105,10 @@ class LeaseWatch(Reflector):
 
 
 def node_health(node_watch: NodeWatch, lease_watches: Sequence[LeaseWatch], clock: Clock) -> Probe:
-    """Return a probe of `nodes_not_ready` and each `lease_gap_s`. `clock` must be the nodes'."""
+    """Return a probe of `nodes_not_ready` and of each node's `lease_gap_s`.
+
+    `clock` must agree with the nodes' clocks, because the kubelets date their own renewals.
+    """
 
     def sample() -> list[Reading]:
         now = clock.utc()

@@ -1,6 +1,6 @@
-"""Measures whether the nodes are short of CPU (link 2).
+"""Measures whether the nodes are short of CPU.
 
-A node can lack CPU for two reasons. Its own cap *throttles* it, which `CpuProbe` measures along
+A node can lack CPU for two reasons. Its own quota *throttles* it, which `CpuProbe` measures along
 with its use. Or its core runs something else, which `core_wait_probe` and `idle_cpu_probe` show on
 kind. Each value is the change of the kernel's counters between two samples.
 """
@@ -121,6 +121,7 @@ def core_wait_probe(nodes: Sequence[str], read: Callable[[str], CpuStalls], cloc
         try:
             stalls = read(node)
         except Unavailable as error:
+            # Only an earlier snapshot shows that the kernel has PSI, and that a value is missing.
             return [Reading(CORE_WAIT_SERIES, node, None, reason(error))] if before else []
         if stalls.stalled_s is None:
             return []
@@ -141,8 +142,8 @@ def _core_wait_reading(node: str, before: _StallSnapshot | None, now: _StallSnap
     if now.at_s <= before.at_s or now.stalled_s < before.stalled_s:
         return Reading(CORE_WAIT_SERIES, node, None, COUNTERS_RESET)
 
-    # A node stalls when it has work and runs none of it. Throttling by its cap or by a container's
-    # limit is subtracted. If that overlaps, on several cores or containers, the rest is too low.
+    # A node stalls when it has work and runs none of it. What remains without the throttled time is
+    # the wait for a core. That is too low if several cores or containers were throttled at once.
     throttled_s = sum(
         total_s - before.throttled_s_by_cgroup.get(cgroup, 0.0)
         for cgroup, total_s in now.throttled_s_by_cgroup.items()

@@ -1,4 +1,4 @@
-"""Follows the workload's pods, to measure their eviction from lost nodes (link 4).
+"""Follows the workload's pods, to measure their eviction from NotReady nodes.
 
 `PodWatch` emits a `pod` event for each step in a pod's life, such as "scheduled" or "evicting". Its
 cache gives the number of pods in each state, and also tells other probes which pod runs where.
@@ -22,7 +22,7 @@ class Pod:
     Args:
         node: the node that the pod was scheduled to.
         phase: Pending, Running, Succeeded or Failed.
-        ready: whether all containers are ready, and the node is not known to be lost.
+        ready: whether all containers are ready, and the node is not marked as NotReady.
         terminating: whether the pod's deletion was requested.
         disruption: the reason of its DisruptionTarget condition, such as DeletionByTaintManager.
         failure: the reason of the Failed phase.
@@ -172,7 +172,7 @@ def _changes_between(old: Pod | None, new: Pod) -> list[_PodChange]:
     changes = []
     if old is None:
         changes.append(_PodChange("created"))
-        old = Pod(new.name)
+        old = Pod(new.name)  # Against a blank pod, each step so far shows as a change.
 
     if new.unschedulable and not old.unschedulable:
         changes.append(_PodChange("unschedulable"))

@@ -1,5 +1,7 @@
 """Helps probes to measure at a steady rate, and to turn failures into readings without a value.
 
+A *reading* is one value of a *series* (what is measured) for one *target* (such as a node).
+
 Each probe has one thread, so a measurement that hangs for ten seconds would cost it ten samples,
 just when they matter. A `Poller` therefore runs each measurement in a thread of its own, and hands
 out late results when they arrive.
@@ -126,7 +128,7 @@ def latency(
 
 
 def timed(clock: Clock, series: str, target: str, call: Callable[[], object]) -> Reading:
-    """Return a reading of how many milliseconds `call` takes, or of why it failed."""
+    """Make the call, and return a reading of its milliseconds, or of why it failed."""
     start_s = clock.now_s()
     try:
         call()
@@ -176,7 +178,7 @@ class Rate:
         self._previous: Snapshot[float] | None = None
 
     def of(self, count: float) -> float | None:
-        """Return the rate since the previous call.
+        """Store the counter's present value, and return its rate since the last stored one.
 
         The result is None on the first call, too soon after the previous one, and after a reset of
         the counter.

@@ -16,6 +16,7 @@ from lab.probes.polling import reason
 
 JOIN_TIMEOUT_S = 1.5
 """After `stop`, a watch waits this long for its thread, because it must return within 2 s."""
+_READER_CHECK_INTERVAL_S = 0.5
 _RETRY_S = 1.0
 """The pause after a failure of the API server is long, because retries add to its load."""
 _REWATCH_S = 0.2
@@ -33,6 +34,7 @@ class Reflector(ABC):
 
     def __init__(self, source: KubeCollection) -> None:
         self._source = source
+        # The reader thread replaces the stream, and `run` closes it to end the reader's wait.
         self._stream: KubeWatch | None = None
         self._stream_lock = threading.Lock()
         self.problem: str | None = "not read yet"
@@ -56,7 +58,7 @@ class Reflector(ABC):
             target=self._run_reader, args=(emit, stop), name=f"watch-{self.name}", daemon=True
         )
         reader.start()
-        while not stop.wait(0.5):
+        while not stop.wait(_READER_CHECK_INTERVAL_S):
             if not reader.is_alive():
                 self.problem = "its reader thread has crashed"
                 raise Unavailable(f"follow {self.name}", self.problem)

@@ -1,4 +1,4 @@
-"""Measures whether each node's container runtime and kubelet still do their work (link 2).
+"""Measures whether each node's container runtime and kubelet still do their work.
 
 `runtime_latency` shows a runtime that waits for CPU, and is part of every run. The other probes
 show a runtime that is blocked although its node has CPU to spare. They run only if the runtime has
@@ -41,7 +41,7 @@ def runtime_latency(nodes: Sequence[str], time_call_s: Callable[[str, float], fl
 
     The call needs very little CPU, so anything above a few milliseconds is time spent waiting.
     """
-    round_s = 4.0  # A starving node is measured three times within its grace period.
+    round_s = 4.0  # A starving node is measured three times before it becomes NotReady.
     timeout_s = 10.0  # After this time, a kubelet considers its runtime broken.
     interval_s = round_s / len(nodes)
     rotation = itertools.cycle(nodes)
@@ -50,6 +50,7 @@ def runtime_latency(nodes: Sequence[str], time_call_s: Callable[[str, float], fl
         node = next(rotation)
         return [measured("cri_latency_ms", node, lambda: time_call_s(node, timeout_s) * 1000)]
 
+    # The probe keeps its rate even if every call hangs until its time-out.
     max_in_flight = math.ceil(timeout_s / interval_s)
     return polling_probe(
         "cri", measure, interval_s=interval_s, timeout_s=timeout_s, max_in_flight=max_in_flight

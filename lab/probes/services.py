@@ -1,6 +1,6 @@
 """Records the restarts of Kafka, Consul's servers, Vault and the load balancer.
 
-The effects of such a restart could pass for the cascade, so the verdict must know about it.
+Such a restart could pass for the cascading failure under test, so the verdict must know about it.
 """
 
 from collections.abc import Iterable, Iterator
@@ -29,11 +29,12 @@ class ServiceWatch(Reflector):
     def __init__(self, source: KubeCollection) -> None:
         super().__init__(source)
         self._pods_by_uid: dict[str, Object] = {}
-        self._known_exits: set[tuple[str, str, str]] = set()
+        self._known_exits: set[tuple[str, str, str]] = set()  # pod uid, container name and id
         self._has_listed = False
 
     def replace(self, objects: Iterable[Object], emit: Emit) -> None:
         listed_pods = {pod["metadata"]["uid"]: pod for pod in objects}
+        # A known pod that is no longer listed was deleted while the watch was down.
         known_and_listed_pods = self._pods_by_uid | listed_pods
         for uid, pod in known_and_listed_pods.items():
             self.apply("MODIFIED" if uid in listed_pods else "DELETED", pod, emit)

@@ -1,4 +1,4 @@
-"""Measures the resources that any log shipper uses, without asking the shipper.
+"""Measures the resources that any log shipper, such as Filebeat, uses, without asking it.
 
 The API says which containers belong to a shipper, and how often they were restarted or killed. The
 cgroups of those containers give their CPU, memory and disk use.
@@ -28,7 +28,12 @@ USAGE_SERIES = (
 
 
 class ShipperWatch(Reflector):
-    """Caches the shippers' containers. Its totals include the containers of pods that are gone."""
+    """Caches the shippers' containers. Its totals include the containers of pods that are gone.
+
+    The watch's thread writes in `replace` and `apply`, while the probe's thread reads, without a
+    lock. A loop over a collection raises if another thread resizes it. So each reader first copies
+    the collection with `list`, which is atomic under CPython's global interpreter lock.
+    """
 
     name = "shippers"
 
@@ -38,15 +43,12 @@ class ShipperWatch(Reflector):
         self._restarts_by_shipper_and_pod: dict[tuple[str, str], int] = {}
         self._oom_kills: set[tuple[str, str]] = set()  # Each is a shipper and a container id.
 
-    # The next three methods run in the probe's thread, so each works on a copy.
-
     def containers(self) -> list[ShipperContainer]:
         """Return the shippers' containers in all pods that exist."""
         per_pod = list(self._containers_by_pod.values())
         return [container for containers in per_pod for container in containers]
 
     def restarts(self, shipper: str) -> int:
-        """Return how often a shipper's containers were restarted."""
         restarts = list(self._restarts_by_shipper_and_pod.items())
         return sum(count for (name, _), count in restarts if name == shipper)
 
@@ -61,6 +63,7 @@ class ShipperWatch(Reflector):
 
     def apply(self, change: str, item: Object, emit: Emit) -> None:  # noqa: ARG002
         pod = item["metadata"]["name"]
+        # A deleted pod is recorded too, because its last state may show a restart or an OOM kill.
         self._containers_by_pod[pod] = self._record_containers(item)
         if change == "DELETED":
             del self._containers_by_pod[pod]

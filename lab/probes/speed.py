@@ -11,7 +11,7 @@ from lab.core.protocols import Reading
 from lab.probes.polling import WAIT_SHARE, Poller, measured
 
 RECENT_SAMPLES = 15
-"""This many samples cover the half minute in which the nodes' caps are sized."""
+"""This many samples cover the half minute in which the lab chooses the nodes' CPU quotas."""
 
 
 class SpeedProbe:
@@ -22,7 +22,7 @@ class SpeedProbe:
 
     Attributes:
         cores: is set once the app nodes are pinned. Until then it is empty, which means any core.
-        recent_ms: the latest values.
+        recent_ms: the latest values, without missing ones.
     """
 
     name = "speed"

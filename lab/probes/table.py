@@ -1,7 +1,8 @@
 """Lists the probes and watches that every run has. To add one, write its file and add a line here.
 
 A backend creates one `ProbeContext` for a run, and gets from it first the watches and then the
-probes. Which ones there are depends on the parts of the platform that the run uses.
+probes. A *probe* is sampled at intervals, and a *watch* follows changes in a thread of its own.
+Which ones there are depends on the parts of the platform that the run uses.
 """
 
 import os
@@ -55,11 +56,11 @@ class ProbeContext:
         deployer: the credentials for Vault and the deploys, if the lab has any.
         logging: whether Kafka runs.
         consul_and_vault: whether Consul, Vault and the load balancer run.
-        topics: follows the shippers' topics. Without it, the pods' tallies give the backlog.
+        topics: follows the shippers' topics. Without it, the pods' counters give the backlog.
         storage: Vault's storage, which decides its number of instances.
         runtime: the container runtime of the app nodes.
         running_agents: returns the names of the Consul agents whose processes run.
-        canary: the address at which the balancer reaches the canaries.
+        canary: the address at which the balancer reaches the instances of test deploys.
         endpoints: the local ports of the cluster's services.
         core_nodes: the nodes that may have Consul's servers.
     """
@@ -97,7 +98,6 @@ class ProbeContext:
 
     @property
     def shippers(self) -> Sequence[Shipper]:
-        """Return the shippers whose topics are followed."""
         return self.topics.shippers if self.topics else ()
 
 
@@ -119,7 +119,7 @@ def kubernetes_watches(context: ProbeContext) -> list[Watch]:
 
 
 def standard_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of links 0 to 9, and those of the lab's own machine."""
+    """Return the probes of each step of the cascade, and those of the lab's own machine."""
     nodes = context.nodes
     clock = context.clock
     probes: list[Probe] = []
@@ -144,11 +144,12 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
 
 
 def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of links 5 to 9."""
+    """Return the probes of gossip, Consul, Vault, the load balancer and deploys."""
     clock = context.clock
     endpoints = context.endpoints
     vault_numbers = range(INSTANCE_COUNTS[context.storage])
 
+    # With `keep=False`, a client opens a new connection for each request.
     servers = ConsulClient(endpoints.consul_servers, timeout_s=10.0, keep=False)
     agents = ConsulClient(endpoints.consul_agents, timeout_s=10.0, keep=False)
     login_vaults = [VaultClient(number, endpoints, timeout_s=10.0) for number in vault_numbers]
@@ -180,7 +181,6 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
 
 
 def _runtime_probes(context: ProbeContext) -> list[Probe]:
-    """Return the probes of the app nodes' container runtimes and kubelets."""
     app_nodes = context.app_nodes
     time_call_s = partial(_time_runtime_call_s, context)
     latency_probe = runtime.runtime_latency(app_nodes, time_call_s)

@@ -1,4 +1,4 @@
-"""Measures the log backlog (link 1) and the CPU use of the lab's own logging sidecars.
+"""Measures the *backlog* (the logs not yet shipped) and the CPU use of the lab's logging sidecars.
 
 Each of these *loggers* counts its shipped lines and its CPU time in the pod's *tally*, a small file
 that the lab reads from outside (`lab.logs.tally`). So this probe puts no load on Kafka or the
@@ -50,16 +50,16 @@ class _CpuMovingAverage:
         # Of the reports up to the start of the window, only the last one is kept.
         reports = self._reports
         latest = reports[-1]
-        begin_s = max(latest.at_s - MEAN_WINDOW_S, reports[0].at_s)
-        while len(reports) > 1 and reports[1].at_s <= begin_s:
+        start_s = max(latest.at_s - MEAN_WINDOW_S, reports[0].at_s)
+        while len(reports) > 1 and reports[1].at_s <= start_s:
             reports.pop(0)
         if len(reports) == 1 or now_s - latest.at_s > MEAN_WINDOW_S:
             return 0.0
 
         first, second = reports[:2]
         step_us = second.cpu_us - first.cpu_us
-        begin_us = first.cpu_us + step_us * (begin_s - first.at_s) / (second.at_s - first.at_s)
-        return (latest.cpu_us - begin_us) / 1e6 / (latest.at_s - begin_s)
+        start_us = first.cpu_us + step_us * (start_s - first.at_s) / (second.at_s - first.at_s)
+        return (latest.cpu_us - start_us) / 1e6 / (latest.at_s - start_s)
 
 
 @dataclass(slots=True)
@@ -76,11 +76,13 @@ class TalliesProbe:
     interval_s: float = 1.0
     timeout_s: float = 1.0
     name: str = "tallies"
-    _averages_by_pod: dict[str, _CpuMovingAverage] | None = None
+    _last_averages: dict[str, _CpuMovingAverage] | None = None
+    """Each pod's average as of the last sample, which is empty if that had no pods. None means that
+    there is no sample to compare with: at the start, and after a gap in the watch of the pods."""
 
     def sample(self) -> Sequence[Reading]:
         if self.watch.problem:
-            self._averages_by_pod = None
+            self._last_averages = None
             return self._missing_readings(self.watch.problem)
 
         # A pod on a lost node counts until the API deletes it, because its log is still there.
@@ -104,7 +106,7 @@ class TalliesProbe:
         return [*readings, Reading("log_backlog_bytes_max", "pod-max", float(worst_bytes))]
 
     def _cpu_readings(self, pods: Sequence[Pod], tallies: Mapping[str, Tally]) -> list[Reading]:
-        is_first_sample = self._averages_by_pod is None
+        is_first_sample = self._last_averages is None
         cores_by_pod = self._update_averages(tallies)
 
         readings = []
@@ -119,11 +121,11 @@ class TalliesProbe:
     def _update_averages(self, tallies: Mapping[str, Tally]) -> dict[str, float]:
         """Return the cores that each pod's logger uses, and forget the pods that are gone."""
         now_s = self.clock.now_s()
-        previous = self._averages_by_pod or {}
-        self._averages_by_pod = {pod: previous.get(pod, _CpuMovingAverage()) for pod in tallies}
+        previous = self._last_averages or {}
+        self._last_averages = {pod: previous.get(pod, _CpuMovingAverage()) for pod in tallies}
         return {
             pod: average.update(now_s, tallies[pod].logger_cpu_us)
-            for pod, average in self._averages_by_pod.items()
+            for pod, average in self._last_averages.items()
         }
 
     def _missing_readings(self, why: str) -> list[Reading]:

@@ -1,4 +1,4 @@
-"""Measures which Vault instances are active or sealed, and the latency of a login (link 7).
+"""Measures which Vault instances are active or sealed, and the latency of a login.
 
 The probes cannot interrupt a request, so the clients must have the time-out of their probe.
 """
@@ -90,7 +90,7 @@ def _time_login(instance: VaultClient, deployer: AppRoleCredentials, clock: Cloc
 
     reading = timed(clock, "vault_login_ms", instance.name, log_in)
 
-    # Waiting for the revocation would put this success among later failures, and link 7 counts
+    # Waiting for the revocation would put this success among later failures, and the verdict counts
     # failures in a row.
     if token is not None:
         revoke = partial(_revoke, instance, token)
