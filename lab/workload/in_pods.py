@@ -32,6 +32,9 @@ REQUESTS_PER_WORKER = 200
 
 CSV_HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
 
+STANDARD_OUTPUT = "-"
+"""With this file name, Locust prints its requests. A pod cannot reach the run's own file."""
+
 FIRST_REQUEST_TIMEOUT_S = 60
 """Master and worker start in 3 s with a core each, but a small node has only a fraction of one."""
 
@@ -73,26 +76,31 @@ class LoadInPods:
         self._first_request = threading.Event()
 
     def start(self, profile: str, duration_s: float) -> None:
-        """Stop the running profile, and start `profile`. The first call waits for a request."""
+        """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
+
+        The call blocks until the run's first request is recorded, a program fails, or
+        `FIRST_REQUEST_TIMEOUT_S` is over. It raises in none of these cases: the run goes on while
+        a slow Locust is still starting, and learns of a failed one from `problem`.
+        """
         self._stop_sending()
         settings = self._settings
         address_by_pod = self._list_pods()
         first_pod = next(iter(address_by_pod))
 
         variables = locust_environment(settings, duration_s)
-        variables["LOAD_CSV"] = "-"
+        variables["LOAD_CSV"] = STANDARD_OUTPUT
         variables["LOAD_MASTER"] = address_by_pod[first_pod]
         variables["LOAD_WORKERS"] = str(len(address_by_pod))
-        _count_from_unix_time(variables)
+        _mark_zero_as_unix_time(variables)
 
         locust = [f"loadtests/{profile}.py", settings.host]
-        self._master.append(self._run(first_pod, locust, {**variables, "LOAD_ROLE": "master"}))
+        self._master.append(self._spawn(first_pod, locust, {**variables, "LOAD_ROLE": "master"}))
         for pod in address_by_pod:
-            self._workers.append(self._run(pod, locust, {**variables, "LOAD_ROLE": "worker"}))
+            self._workers.append(self._spawn(pod, locust, {**variables, "LOAD_ROLE": "worker"}))
 
         if settings.watches and not self._watchers:
             arguments = [str(settings.watches), CONSUL_ADDRESS, str(settings.workloads)]
-            self._watchers.append(self._run(first_pod, ["loadtests/watchers.py", *arguments], {}))
+            self._watchers.append(self._spawn(first_pod, ["loadtests/watchers.py", *arguments], {}))
 
         for _second in range(FIRST_REQUEST_TIMEOUT_S):
             if self._first_request.wait(1.0) or self.problem():
@@ -101,14 +109,13 @@ class LoadInPods:
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the pods write these lines within `duration_s`."""
         variables = backlog_environment(self._settings, lines, duration_s)
-        _count_from_unix_time(variables)
+        _mark_zero_as_unix_time(variables)
 
         first_pod = next(iter(self._list_pods()))
         locust = ["loadtests/backlog.py", self._settings.host]
-        self._backlog.append(self._run(first_pod, locust, variables))
+        self._backlog.append(self._spawn(first_pod, locust, variables))
 
     def stop_backlog(self) -> None:
-        """Stop the second Locust, if it is running."""
         _stop_programs(self._backlog)
 
     def stop(self) -> None:
@@ -142,7 +149,7 @@ class LoadInPods:
         # The master cannot wait, because the next one needs its port.
         _stop_programs(self._master)
 
-    def _run(self, pod: str, argv: Sequence[str], variables: Mapping[str, str]) -> ChildProcess:
+    def _spawn(self, pod: str, argv: Sequence[str], variables: Mapping[str, str]) -> ChildProcess:
         """Start a Python program in a pod, and a thread that records the requests it prints."""
         assignments = [f"{name}={value}" for name, value in variables.items()]
         command = ["env", *assignments, "python3", "-S", "loadtests/kill_on_disconnect.py", *argv]
@@ -166,14 +173,14 @@ class LoadInPods:
                 self._first_request.set()
 
 
-def _count_from_unix_time(variables: dict[str, str]) -> None:
+def _mark_zero_as_unix_time(variables: dict[str, str]) -> None:
     """Tell Locust that the start of the run is given in Unix time, not on its monotonic clock."""
     variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
 
 
 def _stop_programs(programs: list[ChildProcess]) -> None:
     """Stop the programs, and empty the list."""
-    # A program ends when its input closes. Close all inputs first, so that they end in parallel.
+    # A program ends when its input closes. All inputs close first, so that they end in parallel.
     for program in programs:
         program.close_stdin_and_wait(0)
 

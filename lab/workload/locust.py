@@ -20,6 +20,9 @@ from lab.core.paths import project
 from lab.core.requests import REQUESTS_FILES, TIMEOUT_MS
 from lab.experiments.model import Workload
 
+REQUESTS_FILE = REQUESTS_FILES[0]
+"""New runs write this file. The other name is only that of older runs."""
+
 KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s, and waiting longer would
 delay the healing."""
@@ -71,7 +74,7 @@ class LoadSettings:
         """Return the settings for an experiment's workload, with its requests file in `folder`."""
         app_port = endpoints.balancer if workload.through == "balancer" else endpoints.app
         return cls(
-            csv=folder / REQUESTS_FILES[0],
+            csv=folder / REQUESTS_FILE,
             requests_per_s=workload.requests_per_s,
             flood_lines_per_s=workload.flood_lines_per_s,
             zero_s=zero_s,
@@ -86,7 +89,7 @@ class LoadSettings:
 class LocalLoadGenerator:
     """Implements `LoadGenerator` and `BlockingQueries` with child processes.
 
-    One profile runs at a time. The watchers keep running when the profile changes.
+    One *profile*, a Locust program in loadtests/, runs at a time. The watchers outlast a change.
     """
 
     def __init__(self, settings: LoadSettings) -> None:
@@ -122,7 +125,6 @@ class LocalLoadGenerator:
         self._backlog = self._start_child(argv, variables)
 
     def stop_backlog(self) -> None:
-        """Stop the second Locust, if it is running."""
         if self._backlog:
             self._backlog.end(KILL_GRACE_S)
             self._backlog = None
@@ -135,6 +137,8 @@ class LocalLoadGenerator:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
 
+        # A stopped Locust exits once its open requests have ended, and is killed only if it is
+        # late. It stays listed during the wait, so that an interrupted `stop` can be repeated.
         while self._stopped_profiles:
             self._stopped_profiles[-1].wait(LAST_REQUESTS_S)
             self._stopped_profiles.pop().end(KILL_GRACE_S)
