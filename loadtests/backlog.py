@@ -15,9 +15,13 @@ from shared import DURATION_S, HOST_COUNT, PacedUser, run, users_for
 LINES_PER_HOST = math.ceil(int(os.environ["LOAD_BACKLOG_LINES"]) / HOST_COUNT)
 
 PLANNED_REQUESTS = 2520
-"""With many small requests, all pods get about the same number of lines. More requests would take
-CPU from the shippers."""
-REQUESTS_PER_S = min(60.0, max(10.0, PLANNED_REQUESTS / DURATION_S))
+"""This is 60 requests a second for the 42 s in which `cascade` writes. So many small requests give
+all pods about the same number of lines. A longer writing spreads them at a lower rate."""
+RATE_MAX = 60.0
+"""At this rate, Locust already takes 0.16 of two slow cores, which the shippers need."""
+RATE_MIN = 10.0
+"""A writing of over 252 s keeps this rate, and so makes more requests than planned."""
+REQUESTS_PER_S = min(RATE_MAX, max(RATE_MIN, PLANNED_REQUESTS / DURATION_S))
 
 APP_LINES_EACH_MAX = 50_000
 """The app refuses a request for more lines (images/workload/app.py)."""

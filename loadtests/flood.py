@@ -14,6 +14,7 @@ class LogBurstUser(PacedUser):
     """Sends the requests of the log burst."""
 
     fixed_count = users_for(BURST_REQUESTS_PER_S)
+    # Without a burst there are no such users, and the period only has to avoid a division by 0.
     period_s = fixed_count / BURST_REQUESTS_PER_S if fixed_count else 1.0
 
     @task

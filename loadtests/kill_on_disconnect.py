@@ -26,7 +26,7 @@ STOP_SENDING = b"!"
 def main() -> int:
     """Run the program and return its exit code, or 0 if it had to be killed."""
     command = [sys.executable, *sys.argv[1:]]
-    environment = {**os.environ, "LOAD_PARENT_FD": "0"}
+    environment = {**os.environ, "LOAD_PARENT_FD": "0"}  # The program listens to its stdin.
 
     with subprocess.Popen(command, stdin=subprocess.PIPE, env=environment) as program:
         wait_for_exit_or_disconnect(program)

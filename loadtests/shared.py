@@ -17,7 +17,7 @@ digits. The lab (lab/workload) passes the settings in these environment variable
 In pods, Locust runs as a master and workers:
 
     LOAD_ROLE           master or worker
-    LOAD_MASTER         the address of the master
+    LOAD_MASTER         the address of the master, whose port is LOAD_PORT
     LOAD_WORKERS        the number of workers
     LOAD_ZERO_EPOCH_S   instead of LOAD_ZERO_S: the Unix time at the start of the run
 """
@@ -76,6 +76,7 @@ USERS_MAX = 400
 SPARE_FILES = 64
 """Python, gevent and ZeroMQ keep about 20 files open."""
 
+PARENT_GONE_EXIT_CODE = 3
 COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
 
 open_requests = Group()
@@ -83,7 +84,7 @@ open_requests_max = math.inf  # `run` lowers this to fit the limit on open files
 
 
 def users_for(rate_per_s: float) -> int:
-    """Return the number of users that share a rate of requests."""
+    """Return how many users make up this rate, if each sends about once in `USER_PERIOD_S`."""
     if rate_per_s <= 0:
         return 0
     wanted = max(2, round(rate_per_s * USER_PERIOD_S))
@@ -121,7 +122,7 @@ class PacedUser(FastHttpUser):
         gevent.sleep(self.wait_time())
 
     def wait_time(self) -> float:
-        """Tell Locust the time until this user's next slot, or 0 if the user has missed it."""
+        """Book the user's next slot, and tell Locust the time until then, or 0 if it was missed."""
         now_s = time.monotonic()
 
         # The last send was usually exactly on a slot, and rounding must not put it before that.
@@ -199,7 +200,7 @@ def _start_runner(environment: Environment) -> runners.Runner:
     if ROLE == "worker":  # The master tells a worker which users to start.
         return environment.create_worker_runner(MASTER_HOST, MASTER_PORT)
 
-    if ROLE:
+    if ROLE:  # This is the master.
         runner = environment.create_master_runner(MASTER_HOST, MASTER_PORT)
         while len(runner.clients.ready) < WORKERS:
             gevent.sleep(0.1)
@@ -263,4 +264,4 @@ def _record_requests(profile: str, environment: Environment) -> None:
 def _listen_to_parent(parent_fd: int, stop_requested: Event) -> None:
     while tp_read(parent_fd, 1):
         stop_requested.set()
-    os._exit(3)  # The pipe has closed, so the parent is gone.
+    os._exit(PARENT_GONE_EXIT_CODE)  # The pipe has closed.

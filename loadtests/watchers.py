@@ -73,7 +73,7 @@ async def send_blocking_query(connection: Connection, service: str, index: int) 
         status_line, headers = await read_head(reader)
         await skip_body(reader, headers)
 
-    status = status_line.split()[1:2]
+    status = status_line.split()[1:2]  # A slice, because a damaged line may have no second word.
     if status == [b"200"]:
         # If the index goes backwards, Consul's API asks clients to start again from 0.
         next_index = int(headers[b"x-consul-index"])
@@ -117,7 +117,7 @@ async def skip_body(reader: asyncio.StreamReader, headers: dict[bytes, bytes]) -
 
 
 class Watcher:
-    """Sends queries for one service, one after another, from `admit` until `shed`."""
+    """Sends one query after another for a service. `admit` switches it on, and `shed` off."""
 
     def __init__(self, server: str, service: str, index: int) -> None:
         self._server = server
@@ -125,7 +125,9 @@ class Watcher:
         self._index = index
         self._admitted = asyncio.Event()
         self._connect_delay_s = 0.0
-        self._writer: asyncio.StreamWriter | None = None
+        # This is the connection that may carry further queries. `shed` takes it away for good, so
+        # even after a quick `admit`, the loop ends and no query goes to a half-closed connection.
+        self._writer_in_use: asyncio.StreamWriter | None = None
 
     def admit(self, delay_s: float) -> None:
         """Connect after this delay, once the server has ended the last connection."""
@@ -140,10 +142,10 @@ class Watcher:
         The watcher therefore waits for the server's side to end too.
         """
         self._admitted.clear()
-        if self._writer:
+        if self._writer_in_use:
             with contextlib.suppress(OSError):
-                self._writer.write_eof()
-            self._writer = None
+                self._writer_in_use.write_eof()
+            self._writer_in_use = None
 
     async def run(self) -> None:
         """Send queries whenever the watcher is admitted. After an error, start again at index 0."""
@@ -155,7 +157,7 @@ class Watcher:
             except QUERY_ERRORS as error:
                 if self._admitted.is_set():  # After `shed`, the connection is meant to end.
                     report_once(f"its connection ended with {type(error).__name__}")
-                self._writer = None
+                self._writer_in_use = None
                 self._index = 0
                 self._connect_delay_s = RETRY_DELAY_S
 
@@ -163,8 +165,8 @@ class Watcher:
         async with connect(self._server) as connection:
             # The watcher may have been shed while it was connecting.
             _, writer = connection
-            self._writer = writer if self._admitted.is_set() else None
-            while self._writer:
+            self._writer_in_use = writer if self._admitted.is_set() else None
+            while self._writer_in_use:
                 self._index = await send_blocking_query(connection, self._service, self._index)
 
 
@@ -191,6 +193,7 @@ async def keep_queries_open(number: int, server: str, services: Sequence[str]) -
     watchers = [Watcher(server, service, indices.get(service, 0)) for service in watched]
     tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
 
+    # The first `admitted` watchers are on. A new limit sheds or admits those in between.
     admitted = 0
     line = os.environ.get("LOAD_FIRST_QUERIES", str(number))
     while line:
