@@ -18,7 +18,6 @@ from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.wrappers.renderer import FindProgram
 
 Changes = dict[Path, str]
-"""This has the whole new text of each changed or new file."""
 FindDifferences = Callable[[Changes], list[str]]
 """This renders the input with changes, and describes each difference from the intended result."""
 

@@ -47,7 +47,7 @@ class ShipperConfig:
 
     @property
     def root(self) -> Setting:
-        """Return the merged settings of a program that has rules."""
+        """Return `tree`, for callers that know that the lab can edit this program's config."""
         assert self.tree is not None
         return self.tree
 
@@ -74,7 +74,7 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     selection.remove_generated_objects(as_written)
     selection.assign_namespaces(as_written, source.namespace)
 
-    # The search supplies missing variables and files, so it gets a copy of its own.
+    # `find_shipper` adds missing variables and files to the draft, so it gets a copy of its own.
     searched = copy_draft(as_written)
     if draft.kind != "chart":
         _set_variables_everywhere(searched, source)

@@ -21,7 +21,7 @@ _FOLDERS_OF_THE_NODE = ("/var/log/pods", "/var/lib/kubelet")
 
 
 def separate_copy(draft: Draft, source: ShipperInput, name: str) -> Draft:
-    """Return a copy of a draft from `read_input` that shares nothing with a copy of another name.
+    """Return a copy of the rendered input that shares nothing with a copy of another name.
 
     Raises:
         Refused: the topics cannot be told from those of another copy.
@@ -69,7 +69,7 @@ def _free_host_ports(pod: Object, substitutions: list[str]) -> None:
 
 
 def _rename_cluster_objects(objects: list[Object], pod: Object, name: str) -> None:
-    """Rename the objects that have no namespace, and the references to them."""
+    """Add the copy's name to each cluster-wide object, and to the references to that object."""
     new_names = {}
     for item in objects:
         if item["kind"] in _CLUSTER_WIDE_KINDS:

@@ -43,15 +43,15 @@ def edit_lines(config: ShipperConfig, edit: Edit) -> list[str]:
 
 
 def changed_settings(config: ShipperConfig, edits: Sequence[Edit]) -> list[str]:
-    """Return the lines of all edits, without those whose value a later edit replaces."""
+    """Return the lines of all edits, except of an edit whose value a later one replaces."""
     lines = []
     for index, edit in enumerate(edits):
-        if not any(_set_same_setting(edit, later) for later in edits[index + 1 :]):
+        if not any(_are_for_same_setting(edit, later) for later in edits[index + 1 :]):
             lines += edit_lines(config, edit)
     return lines
 
 
-def _set_same_setting(first: Edit, second: Edit) -> bool:
+def _are_for_same_setting(first: Edit, second: Edit) -> bool:
     if not (isinstance(first, ConfigEdit) and isinstance(second, ConfigEdit)):
         return False
     is_same_place = first.file == second.file and first.path == second.path

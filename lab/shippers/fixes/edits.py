@@ -41,11 +41,8 @@ CHOICES: Mapping[Choice, str] = {
 class AddVolume:
     """Mounts a new volume into the shipper's container.
 
-    Args:
-        name: the volume's name.
-        mount_path: the volume's path in the container.
-        source: the volume without its name, such as `{"hostPath": {...}}`.
-        subfolder: the mount's `subPathExpr`, if only a folder of the volume is mounted.
+    `source` is the volume without its name, such as `{"hostPath": {...}}`. If `subfolder` is set,
+    only that folder of the volume is mounted.
     """
 
     name: str
@@ -93,7 +90,6 @@ class OutageLimit:
     """Holds the length of an outage after which a patched shipper can lose lines.
 
     Args:
-        seconds: that length.
         reason: a clause that says what happens then.
         lifted_by: the name of the fix that removes this limit, if there is one.
     """
@@ -119,16 +115,16 @@ class Fix:
 
     Args:
         name: identifies the fix among those of its program.
-        scenarios: the scenarios in which this cause can lose lines.
-        cause: the cause, in one sentence.
+        scenarios: the scenarios in which this cause can lose lines. A scenario is one tested fault.
+        cause: a sentence that tells the user why lines are lost.
         edits: the changes. There are none if no setting helps.
         note: the fix's price or limit, or what to do if no setting helps. It also names any
             batching step that the fix removes.
         choices: what the user must allow.
         buffer_bytes: the limit of the buffer that the fix adds or enlarges, or 0.
         outage_limits: what else ends the outage that this buffer can hold.
-        version_min: the oldest version of the program that has these settings. If the image is
-            older, the fix has no edits.
+        version_min: the oldest version of the program that has these settings, or empty for any.
+            If the image is older, the fix has no edits.
         untested: short lines for further edits that no test line passes, or that no scenario can
             prove. No patch has these edits.
         is_manual: whether a setting helps that the lab cannot write. The note names it.

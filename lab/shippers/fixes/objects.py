@@ -51,7 +51,7 @@ class ConfigPlace(NamedTuple):
 
 
 def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Draft:
-    """Return an edited copy of a draft from `read_input`. An edit that it has changes nothing.
+    """Return an edited copy of the rendered input. Edits that are already made change nothing.
 
     Raises:
         Refused: an edit does not fit the config or the pod.

@@ -1,6 +1,6 @@
 """Defines fix.json, which `lab shipper fix` stores beside the folders of its shipper tests.
 
-The file says which fixes the lab has tried, what each one proved, and which patch it offers.
+The file says which fixes the lab has tried in which *scenarios* (faults), and the patch it offers.
 `lab.shippers.proof` writes it, and builds the terminal's result and the report from it.
 """
 
@@ -29,7 +29,6 @@ class Pair(_Stored):
     """Compares two deployments in one scenario. They ran side by side, and differ in one fix.
 
     Args:
-        scenario: the scenario's name.
         missing_with: the missing lines of the deployment with the fix.
         missing_without: the missing lines of the deployment without the fix.
         stuck_without: whether the deployment without the fix was stuck.
@@ -52,14 +51,12 @@ class TriedFix(_Stored):
     """Describes a `Fix` that the lab has considered, and what became of it.
 
     Args:
-        name: the fix's name.
         state: one of these:
             `offered`: the fix is in the patch.
             `not needed`: no loss was larger without the fix.
             `harmful`: the fix made a scenario worse.
             `not allowed`: the fix needs a choice that the user has not made.
             `no setting`: the program has no setting against this cause.
-        cause: the cause of the lost lines.
         note: the fix's price or limit, or what to do if no setting helps.
         choices: what the user must allow.
         scenarios: the scenarios in which this cause can lose lines.
@@ -81,7 +78,6 @@ class FixResult(_Stored):
     """Holds the result of `lab shipper fix`. It has no secret.
 
     Args:
-        schema_version: the version of this format.
         outcome: whether the patched deployment still loses lines.
         reason: a sentence that says why no patch is offered, or why the outcome is unknown.
         name: the deployment's name.
@@ -93,7 +89,6 @@ class FixResult(_Stored):
         diff: the text of the patch without secrets, or empty if none is offered.
         settings: a short line for each setting that the patch changes.
         notes: sentences about the patch, such as that it is a kustomize patch, and why.
-        fixes: the fixes that the lab has considered.
         worse: the scenarios in which the patched deployment lost more, or did harm.
         buffer_bytes: the smallest limit of a buffer that the patch adds, or 0.
         rate_bytes_per_s: the rate of records on one node for which `outage_s` holds.
@@ -104,7 +99,8 @@ class FixResult(_Stored):
             tag and the test show that it fits.
         untested: the edits that are not in the patch, because no test line passes them.
         has_cpu_limit: whether the shipper has a CPU limit, or None if the input does not say.
-        edge_command: the command that tests the return in the cascade, unless there is a CPU limit.
+        edge_command: the `lab edge` command that tests whether the burst after an outage overloads
+            the cluster. It is empty if the shipper has a CPU limit.
         written: whether the user's files were changed.
     """
 

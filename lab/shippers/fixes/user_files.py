@@ -32,13 +32,8 @@ def own_chart_folder(release: Release) -> Path | None:
 def read_user_lines(source: ShipperInput, draft: Draft, read: Sequence[Path]) -> list[str] | None:
     """Return the lines of the user's files and options around a vendor's chart, without comments.
 
-    The result is None if the input has no such chart, or if the lab cannot read all the user's
-    files again.
-
-    Args:
-        source: the input with the user's options.
-        draft: the input's objects.
-        read: the files that were read for the input.
+    `read` has the files that were read for the input. None means that every limit counts as the
+    user's: the input has no vendor's chart, or the lab cannot read all the user's files again.
     """
     release = draft.release
     if release is None or "-" in (source.path, *source.values):
@@ -77,7 +72,7 @@ def sets_limit(lines: Sequence[str], limit: Setting) -> bool:
     if "${" in str(limit.value):  # The variable's value can come from anywhere.
         return True
 
-    # The only switches that count as limits are those of retries.
+    # The only switches that count as limits are those of retries, hence the stem "retr".
     key = str(limit.path[-1]).removeprefix("rdkafka.")
     name = "retr" if key == "enabled" else _only_letters(key)
     if any(name in _only_letters(line) for line in lines):

@@ -2,6 +2,8 @@
 
 A fix for an image that is too old loses its edits. If the lab cannot tell the user's version, or
 has tested another one, the result names the version that the patch needs.
+The version that a setting needs is a text, such as "1.8.0". That of an image is a `Version`, a
+tuple of numbers, which is empty if the image's tag does not show it.
 """
 
 import re
@@ -18,7 +20,8 @@ CONTAINER_OPERATOR = "0.101.0"
 MULTILINE_PARSER = "1.8.0"
 FILESTREAM_PARSERS = "7.17.0"
 
-_ANY_EDIT = ""
+_NO_MINIMUM = ""  # As in `Fix.version_min`, any version will do. This sorts before all versions.
+_ANY_EDIT = r".*"
 _VERSION_BY_PATTERN: Mapping[str, Mapping[str, str]] = {
     "fluent-bit": {
         _ANY_EDIT: "1.6.0",
@@ -36,8 +39,8 @@ _VERSION_BY_PATTERN: Mapping[str, Mapping[str, str]] = {
     },
     "filebeat": {_ANY_EDIT: FILESTREAM_PARSERS},
 }
-"""Each pattern is searched in an edit of the form `path.of.key value`, in lower case. `_ANY_EDIT`
-has the oldest version for which the rules are written."""
+"""An edit needs a version if the pattern occurs in its `_searchable_text`, taken in lower case.
+The version for `_ANY_EDIT` is the oldest one that the lab can patch at all."""
 
 
 def describe_version(config: ShipperConfig) -> str:
@@ -49,12 +52,12 @@ def describe_version(config: ShipperConfig) -> str:
 
 
 def newest(versions: Iterable[str]) -> str:
-    """Return the newest of these versions, or an empty text if there is none."""
-    return max(versions, key=parse_version, default="")
+    """Return the newest of these versions, or `_NO_MINIMUM` if there is none."""
+    return max(versions, key=parse_version, default=_NO_MINIMUM)
 
 
-def version_needed(program: str, edits: Iterable[Edit], at_least: str = "") -> str:
-    """Return the oldest version of a program that understands all these edits."""
+def version_needed(program: str, edits: Iterable[Edit], at_least: str = _NO_MINIMUM) -> str:
+    """Return the oldest version of a program that understands these edits, from `at_least` on."""
     texts = [_searchable_text(edit).lower() for edit in edits]
     versions = [at_least]
     for pattern, version in _VERSION_BY_PATTERN[program].items():
@@ -64,6 +67,7 @@ def version_needed(program: str, edits: Iterable[Edit], at_least: str = "") -> s
 
 
 def _searchable_text(edit: Edit) -> str:
+    """Return `path.of.key value`, or an argument. Other edits of the pod name no setting."""
     if isinstance(edit, ConfigEdit):
         key = ".".join(map(str, edit.path))
         return f"{key} {edit.value}"
@@ -71,7 +75,7 @@ def _searchable_text(edit: Edit) -> str:
 
 
 def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str) -> str:
-    """Return a note on the version that the fixes need, unless the lab has run the user's own."""
+    """Return a note on the version that the fixes need. It is empty if the lab ran the user's."""
     needed = newest(fix.version_min for fix in fixes if fix.edits)
     deployed = image_version(config.program, config.image)
     tested = image_version(config.program, tested_image)

@@ -7,7 +7,8 @@ Charts build a config in different ways, so there are several kinds of proposal:
 3. A text value, or a file of the user's, has the config's lines (see `transfer`).
 4. A template writes the setting, but takes values for it (see `template_proposals`).
 
-Proposals are made lazily, because to find a chart's hooks it must be rendered.
+A *proposal* is a guess at a change of the values or of a file, and a *hook* is a value that adds
+settings to the config. Proposals are made lazily, because finding the hooks renders the chart.
 """
 
 import contextlib
@@ -100,8 +101,8 @@ class ConfigProposer:
     def _find_counterpart(self, effective: dict[str, Any]) -> _Counterpart | None:
         """Find a part of the config on the edit's path that is also in the values.
 
-        The parts are tried from the whole config inwards. The first one wins whose counterpart
-        also has the next key of the path, or else the outermost one that has a counterpart.
+        The search goes from the whole config inwards, and stops at a counterpart that also has the
+        path's next key. If none has that key, the outermost counterpart is the result.
         """
         path = self.edit.path
         outermost = None

@@ -87,7 +87,7 @@ def _parse_files(config: ShipperConfig) -> dict[str, Any]:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _MarkerSearch:
-    """Runs the search that the module's docstring describes.
+    """Finds hooks by putting a marker into each candidate, and looking for it in the config.
 
     Args:
         original: the tree of each config file, without markers.

@@ -27,7 +27,6 @@ class Layer:
     """Locates one set of values.
 
     Args:
-        label: the layer's name in messages.
         file: the file that has the values, or None if the lab cannot change them.
         document: the number of their YAML document in the file.
         path: their place in that document.
@@ -81,7 +80,6 @@ class ReleaseValues:
         set_options: Helm's options for single values, such as `("--set", "a.b=1")`.
         files: the user's other files that may have the config or the pod, such as templates.
         effective: the values that the templates see after the changes so far.
-        changes: the changes so far.
         map_hooks: returns the chart's map hooks. It is a function because it renders the chart.
         text_hooks: does the same for the text hooks.
         only_map_hooks: whether the config may be edited only through map hooks.
@@ -132,7 +130,7 @@ class ReleaseValues:
         return values
 
     def with_read_only(self, file: Path) -> Self:
-        """Return the same values, of which those in this file can no longer be changed."""
+        """Return the same values, with the layers in this file made read-only."""
         layers = [
             Layer(layer.label, content=self._content(layer)) if layer.file == file else layer
             for layer in self.layers
@@ -185,7 +183,7 @@ class ReleaseValues:
                     )
 
     def _layer_to_change(self, defining: Sequence[Layer], path: KeyPath) -> Layer:
-        """Return the last layer that defines a value, or else a later one that is in use."""
+        """Return the last layer that defines a value or, if that is read-only, a later one."""
         candidates = self.layers
         if defining:
             last = defining[-1]

@@ -1,7 +1,8 @@
 """Proposes how a chart may express a change of the shipper's pod.
 
-Most charts have a value for each field of the pod, such as `extraVolumes`. The lab recognizes these
-values by their names. If the chart is the user's own, its DaemonSet template can be edited too.
+A *proposal* is a guess, which the caller tests by rendering the chart. Most charts have a value for
+each field of the pod, such as `extraVolumes`, which the lab recognizes by its name. If the chart is
+the user's own, its DaemonSet template can be edited too.
 """
 
 import re
@@ -85,7 +86,7 @@ def _values_for_field(field: str, values: ReleaseValues) -> list[KeyPath]:
 
 
 def _drawbacks(path: KeyPath, values: ReleaseValues) -> tuple[int, ...]:
-    """Return what speaks against a value, from the weightiest point on, as a key for sorting."""
+    """Return a key that sorts the most likely value first. Earlier entries weigh more."""
     name = str(path[-1]).lower()
     current = value_at(values.effective, path)
 

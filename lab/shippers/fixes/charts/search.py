@@ -1,6 +1,6 @@
 """Searches for the changes of a chart's values that render a list of edits.
 
-Each edit becomes a *goal*, which has a series of proposals and a test of the rendered shipper. A
+Each edit becomes a *goal*, which has a series of *proposals* (guessed changes) and a test. A
 round applies the current proposal of every goal, and renders the chart once. Each goal that fails
 its test moves on to its next proposal. If the chart does not render at all, a bisection finds the
 first goal that breaks it. The search ends when all goals are met, or when one has no proposal left.
@@ -33,13 +33,7 @@ Render = Callable[[Changes], ShipperConfig]
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Goal:
-    """Holds one change that the rendered shipper must have.
-
-    Args:
-        title: the change's name in messages.
-        proposals: yields the proposals for the change, beginning with the most likely one.
-        is_met: returns whether a rendered shipper has the change.
-    """
+    """Holds a change that the rendered shipper must have. The most likely proposal comes first."""
 
     title: str
     proposals: Callable[[ReleaseValues], Iterator[Proposal]]

@@ -65,12 +65,7 @@ def transfer(
 ) -> Transfer:
     """Return the changes of the sources after which they render `after` in place of `before`.
 
-    Args:
-        before: the rendered text.
-        after: the intended text.
-        sources: the texts that may have produced some of the rendered lines.
-        through_values: whether to keep a line such as `Flush {{ .Values.flush }}`, and to change
-            its value instead.
+    With `through_values`, a line such as `Flush {{ .Values.flush }}` stays, and its value changes.
 
     Raises:
         NotExpressible: a changed line comes from none of the sources.
@@ -219,7 +214,7 @@ def _lines_with_own_text(lines: list[str]) -> _Lines:
 def _best_source(
     alignments: dict[Source, dict[int, int]], candidates: dict[Source, _Lines]
 ) -> Source:
-    """Prefer a value, since a file may quote it, then a fully used source, then the most lines."""
+    """Return the source with the best `rank`. A value beats a file, which may only quote it."""
 
     def rank(source: Source) -> tuple[bool, bool, int]:
         shared_lines = len(alignments[source])

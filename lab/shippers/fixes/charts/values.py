@@ -84,12 +84,9 @@ class _ChartEditor:
     """Holds all that stays the same while the search is repeated.
 
     Args:
-        renderer: renders the input.
-        release: the shipper's release.
         own_chart: the chart's folder if it is the user's own, and None for a vendor's chart.
         values: the release's values before any change.
         config: the shipper before any change.
-        edits: the edits to make.
         find_differences: compares all rendered objects with the intended ones.
     """
 
@@ -114,7 +111,7 @@ class _ChartEditor:
         return result.changes
 
     def _search_exactly(self, values: ReleaseValues, goals: list[Goal]) -> ReleaseValues:
-        """Try up to three searches, and return the first result that changes nothing else."""
+        """Try up to three kinds of search, and return the first result without side effects."""
         render = self.renderer.with_changes
 
         # The chart may have its own way to add the volume of an edit, which then comes first.

@@ -1,4 +1,4 @@
-"""Finds the file and the place of each layer of a release's values.
+"""Finds the file and the place of each *layer*, which is one set of a release's Helm values.
 
 A *wrapper* installs a chart and carries its values: Flux's HelmRelease, Argo CD's Application, a
 helmfile, or a kustomization with `helmCharts`. Reading the input gives the values and the name of
@@ -92,10 +92,7 @@ def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
 def find_layers(release: Release, files: Sequence[Path], read: Sequence[Path]) -> list[Layer]:
     """Return the layers of a release's values, from the weakest to the strongest.
 
-    Args:
-        release: the shipper's release.
-        files: the result of `wrapper_files`.
-        read: all files that were read for the input, also those that were only searched.
+    `files` comes from `wrapper_files`. `read` also has the input's files that were only searched.
     """
     all_files = list(dict.fromkeys([*files, *read]))
     layers = []

@@ -51,11 +51,8 @@ def differences(
 ) -> list[str]:
     """Return a sentence for each place at which the objects differ. No sentence quotes a value.
 
-    Args:
-        expected: the original input after `apply_edits`.
-        actual: the patched input.
-        source: the user's options.
-        generated: the places to ignore, from `generated_places`.
+    `expected` is the original input after `apply_edits`, and `actual` is the patched input. The
+    places in `generated`, which come from `generated_places`, are ignored.
     """
     secrets = expected.secrets | actual.secrets | secret_values(expected) | secret_values(actual)
     try:
@@ -195,7 +192,7 @@ def _by_key(entries: list[Any], key: str) -> Object | list[Any]:
     if not all(isinstance(entry, dict) and key in entry for entry in entries):
         return entries
 
-    # Of two entries with the same name, the later one wins, so their order still counts.
+    # Of two entries with the same name, the later one wins. A "+" keeps them apart and in order.
     by_name = {}
     seen: Counter[str] = Counter()
     for entry in entries:

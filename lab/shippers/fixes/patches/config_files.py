@@ -41,7 +41,7 @@ def edit_config_files(
 ) -> EditedInput:
     """Edit a config and the files that it includes.
 
-    A stock shipper's config, or one from a pipe, becomes a new file in the current folder.
+    A config that comes with the lab (*stock*), or from a pipe, is patched as a new file.
 
     Raises:
         NotExpressible: the changed files do not have the intended settings.

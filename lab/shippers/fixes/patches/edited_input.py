@@ -13,7 +13,6 @@ class EditedInput:
     """Holds changes that are known to render the intended objects.
 
     Args:
-        changes: the new text of each file.
         notes: what the user must know or do. Secrets are not yet hidden.
         draft: the objects that the changed files render.
         edits: the edits that the changes make, which may differ from the requested ones.

@@ -48,7 +48,7 @@ def kustomize_patch(
 
     Kustomize fails if a patched object is missing, but it silently skips a patch with a `target`.
     So a patch gets one only if it must: if it is a JSON patch, or if the namespace is unknown. An
-    object with only such patches also gets a *guard*, a replacement that fails in their place.
+    object with only such patches also gets a *guard*: a replacement that fails if it is missing.
 
     Raises:
         Refused: a file would have a secret.
@@ -121,7 +121,7 @@ def _selector(original: Draft, item: Object) -> dict[str, str]:
 
 
 def _patch_files(before: Object, after: Object, namespace: str) -> Iterator[_PatchFile]:
-    """Yield the patches of one ConfigMap, Secret or workload."""
+    """Yield the patches of one ConfigMap, Secret or workload. An empty namespace is left out."""
     kind = after["kind"]
     name = after["metadata"]["name"]
     merge_patch = new_object(kind, namespace, name, after["apiVersion"])

@@ -43,7 +43,7 @@ class _WrittenObject:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _ConfigTarget:
-    """Says where the edits of a config may go: to `path` in a document, or to the whole file."""
+    """Locates a config: at `path` in a YAML document, or in the whole file if `path` is None."""
 
     program: str
     edits: Sequence[ConfigEdit]
@@ -67,11 +67,7 @@ def edit_manifests(
 ) -> Changes:
     """Return the changes at the first places that give the intended objects.
 
-    Args:
-        files: the files that were read for the input.
-        config: the shipper in the rendered input.
-        edits: the edits of its config and its pod.
-        find_differences: renders and checks the changes.
+    `files` are those that were read for the input. `find_differences` renders each attempt.
 
     Raises:
         NotExpressible: the files lack the config or the DaemonSet, or something overrides an edit.
@@ -85,7 +81,7 @@ def edit_manifests(
         if file_edits:
             targets_by_config.append(_find_config(config.program, file, file_edits, texts, objects))
     pod_edits = only_pod_edits(edits)
-    daemon_sets = _find_daemon_sets(config, objects) if pod_edits else [None]
+    daemon_sets = _find_daemon_sets(config, objects) if pod_edits else [None]  # None edits no pod.
 
     errors = []
     attempts = itertools.product(daemon_sets, itertools.product(*targets_by_config))

@@ -37,10 +37,7 @@ def check_names(
 ) -> list[str]:
     """Try a patch under other names, and return a note if it fits only those that the user gave.
 
-    Args:
-        source: the input with the user's options.
-        draft: the input's objects before the patch.
-        fits: returns whether the patch gives the intended objects with other options.
+    `fits` renders the patch with other options, and tells whether it gives the intended objects.
 
     Raises:
         Refused: the patch depends on a name that the lab has guessed.

@@ -43,7 +43,6 @@ class Patch:
     """Holds a patch that is known to render the intended objects.
 
     Args:
-        files: the changed and the new files.
         folder: the folder in which to run `git apply`.
         notes: sentences, without secrets, on what the user must know or do besides applying it.
         draft: the patched input, rendered again.
@@ -194,7 +193,7 @@ def _refuse_if_changed(file: ChangedFile) -> None:
 
 
 def _write_undoably(file: ChangedFile, undo: ExitStack) -> None:
-    """Write a file with its missing folders, and put the way back for each step on `undo`."""
+    """Write a file with its missing folders, and register on `undo` how to revert each step."""
     missing_folders = [folder for folder in reversed(file.path.parents) if not folder.exists()]
     for folder in missing_folders:
         folder.mkdir()

@@ -38,16 +38,7 @@ from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
 
 @dataclass(frozen=True, slots=True, repr=False)
 class OriginalInput:
-    """Holds an input before the patch, and the programs that render it.
-
-    Args:
-        source: the input with the user's options.
-        draft: the input's objects.
-        config: the shipper in these objects.
-        files: the files that were read for the input.
-        helm: finds the program helm.
-        kubectl: finds the program kubectl.
-    """
+    """Holds an unpatched input: its rendered objects (`draft`), and the `files` read for it."""
 
     source: ShipperInput
     draft: Draft
@@ -69,7 +60,7 @@ class OriginalInput:
 
 @dataclass(slots=True, repr=False)
 class PatchCheck:
-    """Tests whether changes give the expected objects, and remembers the changes that do."""
+    """Tests whether changes give the expected objects, and remembers those, to render them once."""
 
     original: OriginalInput
     expected: Draft

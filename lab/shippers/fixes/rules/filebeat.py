@@ -1,7 +1,7 @@
 """Finds the fixes for Filebeat: a queue on disk, a frequent scan, and joined long lines.
 
-Some of Filebeat's settings are in no file. They come from an option -E, or are the built-in input
-of its hints. The rules ignore that, and `_make_applicable` then translates their edits.
+Some of Filebeat's settings are in no file: they come from an option -E, or from the default input
+of autodiscover's hints. The rules edit them as usual, and `_make_applicable` adapts those edits.
 """
 
 import json
@@ -32,6 +32,8 @@ from lab.shippers.fixes.versions import FILESTREAM_PARSERS
 
 FINGERPRINTS = "9.0.0"
 """Since this version, Filebeat by default identifies a file by its first bytes."""
+_DEFAULT_SCAN_S = 10
+_DEFAULT_FINGERPRINT_BYTES = 1024
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
@@ -138,7 +140,7 @@ def _state_as_root(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
     """Yield the queue that Filebeat could have as root, in place of one in an emptyDir."""
     cause = "The queue ends with the pod, so an update loses the waiting lines whose file is gone."
     for fix in _disk_queue(scope, inputs, storage_as_root(scope)):
-        if fix.choices:
+        if fix.choices:  # Only the choice "root" can be here, so the queue is on the node.
             yield replace(fix, name="state-on-node", scenarios=UPDATES_IN_OUTAGE, cause=cause)
 
 
@@ -161,11 +163,11 @@ def _frequent_scan(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
         is_filestream = _type(source) == "filestream"
         scanner = source["prospector"]["scanner"]
         interval = scanner["check_interval"] if is_filestream else source["scan_frequency"]
-        interval_edits += interval.set("500ms", unless=interval.seconds(10) <= 0.5)
+        interval_edits += interval.set("500ms", unless=interval.seconds(_DEFAULT_SCAN_S) <= 0.5)
 
         if is_filestream and scanner["fingerprint"]["enabled"].flag(default=has_fingerprints):
             length = scanner["fingerprint"]["length"]
-            length_edits += length.set(64, unless=length.number(1024) <= 64)
+            length_edits += length.set(64, unless=length.number(_DEFAULT_FINGERPRINT_BYTES) <= 64)
 
     scan = Fix(
         "frequent-scan",

@@ -1,7 +1,8 @@
 """Finds the fixes for Fluent Bit.
 
 `find_fixes` lists the rules. Those for outages and restarts are in `fluent_bit_buffers`, and those
-for how files are read and how large a line may be are here.
+for how files are read and how large a line may be are here. A *chunk* is a batch of lines, and
+librdkafka is the Kafka client inside Fluent Bit.
 """
 
 import re
@@ -17,15 +18,15 @@ from lab.shippers.fixes.rules.fluent_bit_buffers import (
     restart_fixes,
 )
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, entries_of
-from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, UPDATES_AFTER_FILE_IS_GONE
+from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, UPDATES_WITH_DELETED_LOGS
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
 from lab.shippers.fixes.versions import MULTILINE_PARSER
 
 KAFKA_MESSAGE_BYTES = 50_000_000
 """With this limit in librdkafka, it is the broker that refuses a large line."""
-_LIBRDKAFKA_DEFAULT_BYTES = 1_000_000
-"""This is the default of both the largest message and the largest batch."""
+_LIBRDKAFKA_DEFAULT_BYTES = 1_000_000  # This limits both a message and a batch.
+_DEFAULT_SCAN_S = 60
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
@@ -46,11 +47,11 @@ def _frequent_scan(pipeline: Pipeline) -> Iterator[Fix]:
     intervals = [source["refresh_interval"] for source in pipeline.inputs]
     edits = []
     for interval in intervals:
-        edits += interval.set(1, unless=interval.seconds(60) <= 1)
+        edits += interval.set(1, unless=interval.seconds(_DEFAULT_SCAN_S) <= 1)
     if not edits:
         return
 
-    longest_s = max(interval.seconds(60) for interval in intervals)
+    longest_s = max(interval.seconds(_DEFAULT_SCAN_S) for interval in intervals)
     yield Fix(
         "frequent-scan",
         NEW_FILES,
@@ -141,7 +142,7 @@ def _losses_without_setting(pipeline: Pipeline) -> Iterator[Fix]:
     if pipeline.outputs_of("kafka"):
         yield Fix(
             "client-queue",
-            UPDATES_AFTER_FILE_IS_GONE,
+            UPDATES_WITH_DELETED_LOGS,
             cause="The lines in librdkafka's queue end with the process, "
             "and cannot be read again if their file is gone.",
             note="Do not update the shipper during an outage. "

@@ -2,7 +2,8 @@
 
 Three rules work together: `endless_retries` keeps a chunk from being dropped, `disk_buffer` gives
 the waiting chunks room, and `restart_fixes` lets a new process go on where the old one stopped.
-Each fix must also be valid alone, so several of them contain the same limits.
+Each fix must also be valid alone, so several of them contain the same limits. A *chunk* is a batch
+of lines, and librdkafka is the Kafka client inside Fluent Bit, which has a queue of its own.
 """
 
 import math
@@ -55,6 +56,7 @@ flush interval."""
 _RETRIES_FIX = "endless-retries"
 _KNOWN_OUTPUTS = ("kafka", *BULK_OUTPUTS, "loki", "splunk", "http", "opentelemetry")
 _DISK_LIMIT = "storage.total_limit_size"
+_ANY_LIMIT = 1  # As `bytes_min`, this accepts every limit, so that only a missing one is set.
 
 _SMALL_QUEUE_NOTE = "A restart during an outage can still lose the lines in librdkafka's queue."
 _SHORT_PAUSES_NOTE = "All outputs then retry at least once a minute."
@@ -77,7 +79,7 @@ class FluentBitRoute:
     """Holds the sections that the test's lines pass.
 
     Args:
-        scope: the user's terms.
+        scope: what the rules may edit.
         whole: all sections of the config.
         tested: the sections that get the lines, with only the outputs that the rules may edit.
         remote_outputs: all outputs that get the lines and send them to a server.
@@ -94,7 +96,7 @@ class FluentBitRoute:
 
     @property
     def choices(self) -> tuple[Choice, ...]:
-        """Return the cost of keeping chunks: those for a dead output take the others' room."""
+        """Return what the user must allow, since a dead output's chunks take the others' room."""
         return ("block-outputs",) if len(self.remote_outputs) > 1 else ()
 
     def disk_bytes_max(self) -> float:
@@ -105,13 +107,7 @@ class FluentBitRoute:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _RetryPlan:
-    """Says how the fix "endless-retries" changes the retries.
-
-    Args:
-        schedule: the schedule after the fix.
-        retries: the new number of retries for each output that gets more.
-        pause_edits: the edit of the schedule, if it changes.
-    """
+    """Holds the schedule after "endless-retries", and the retries of each output that gets more."""
 
     schedule: Schedule
     retries: dict[Setting, float]
@@ -142,7 +138,7 @@ def endless_retries(route: FluentBitRoute) -> Iterator[Fix]:
     id_edits = _id_edits(route, list(plan.retries))
     edits += id_edits + _memory_limit_edits(tested)
     if is_on_disk:
-        edits += _disk_limit_edits(route, bytes_min=1)
+        edits += _disk_limit_edits(route, bytes_min=_ANY_LIMIT)
     edits += plan.pause_edits
 
     if route.has_kafka:
@@ -337,7 +333,7 @@ def disk_buffer(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
 
     queue_edits = _kafka_queue_edits(route)
     limit_edits = _disk_limit_edits(route, DISK_BUFFER_BYTES_MIN)
-    raises_small_limit = limit_edits != _disk_limit_edits(route, bytes_min=1)
+    raises_small_limit = limit_edits != _disk_limit_edits(route, bytes_min=_ANY_LIMIT)
     if edits:
         cause = (
             "Lines wait in memory, so a restart loses them, "
@@ -431,7 +427,7 @@ def _memory_limit_edits(pipeline: Pipeline) -> list[ConfigEdit]:
 
 
 def _disk_limit_edits(route: FluentBitRoute, bytes_min: int) -> list[ConfigEdit]:
-    """Return the edits that give 1 GB on disk to each output with no limit or a smaller one."""
+    """Return the edits that give 1 GB to each output whose limit is unset or below `bytes_min`."""
     edits = []
     for output in route.tested.outputs:
         limit = output[_DISK_LIMIT]

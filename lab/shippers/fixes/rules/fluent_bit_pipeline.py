@@ -32,7 +32,6 @@ class Pipeline:
     outputs: list[Setting]
 
     def outputs_of(self, *plugins: str) -> list[Setting]:
-        """Return the outputs that use one of these plugins."""
         return [output for output in self.outputs if plugin_of(output) in plugins]
 
     def remote_outputs(self) -> list[Setting]:
@@ -80,7 +79,7 @@ def downstream_of(inputs: list[Setting], whole: Pipeline, files: Sequence[str] =
     for source in inputs:
         tags.update(_tags_of(source, files))
 
-    # A rewritten tag may match another of these filters, so each filter gets one round.
+    # A rewritten tag may match another of these filters, so there is one round per filter.
     rewriters = [step for step in whole.filters if plugin_of(step) == "rewrite_tag"]
     for _ in rewriters:
         reached = [step for step in rewriters if _can_match(step, tags)]

@@ -20,7 +20,8 @@ BULK_OUTPUTS = ("es", "opensearch")
 ES_KEEPS_TAKEN_ITEMS = "3.1.7"
 """Since this version, `es` does not send a chunk again if the server has taken one of its lines."""
 
-_COUNTED_RETRIES_MAX = 10_000
+_COUNTED_RETRIES_MAX = 10_000  # A config may allow any number, and `duration_s` loops over them.
+_DOUBLINGS_MAX = 32  # With any number of retries, the power of 2 must not overflow.
 _DEFAULT_BASE_S = 5
 _DEFAULT_CAP_S = 2000
 
@@ -29,15 +30,14 @@ _DEFAULT_CAP_S = 2000
 class Schedule:
     """Holds the settings of Fluent Bit's scheduler, which all outputs share.
 
-    The pause before retry n is random, between the base and the base times 2^n, up to the cap.
+    The pause before retry n is random, between `base_s` and `base_s` times 2^n, at most `cap_s`.
     """
 
     base_s: float
     cap_s: float
 
     def pause_s_max(self, retry: float) -> float:
-        """Return the longest pause before the retry with this number."""
-        return min(self.cap_s, self.base_s * math.pow(2, min(retry, 32)))
+        return min(self.cap_s, self.base_s * math.pow(2, min(retry, _DOUBLINGS_MAX)))
 
     def duration_s(self, retries: float) -> float:
         """Return how long nearly all chunks are retried: the mean less 3 standard deviations."""

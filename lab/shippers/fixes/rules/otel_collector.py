@@ -194,7 +194,7 @@ def _no_topic_ids(route: CollectorRoute) -> Iterator[Fix]:
     for queue in editable_queues(route, ["kafka"]):
         setting = queue.exporter["protocol_version"]
         version = [int(part) for part in re.findall(r"[0-9]{1,9}", setting.text())]
-        if not version or version >= [2, 8]:
+        if not version or version >= [2, 8]:  # Topic IDs came with version 2.8.
             edits += setting.set("2.7.0")
 
     if edits:

@@ -13,15 +13,7 @@ from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
 @dataclass(frozen=True, slots=True, repr=False)
 class CollectorRoute:
-    """Holds the components that the test's lines pass.
-
-    Args:
-        scope: the user's terms.
-        root: the whole config.
-        receivers: the file receivers that read the lines.
-        pipelines: the pipelines that get the lines.
-        exporters: the exporters that get the lines, by name.
-    """
+    """Holds the whole config (`root`), and those of its components that the test's lines pass."""
 
     scope: EditScope
     root: Setting

@@ -19,7 +19,7 @@ MEMORY_QUEUE_BYTES = 64_000_000
 REQUEST_BYTES = 3_000_000
 """A batch has at most this size, because gRPC servers and Loki accept 4 MiB by default."""
 DISK_QUEUE_REQUESTS = 10_000
-"""A version without limits in bytes gets this size. With 100 lines of 1 KB each, that is 1 GB."""
+"""A version that cannot count bytes gets this size. At 100 lines of 1 KB a request, it is 1 GB."""
 _DEFAULT_QUEUE_SIZE = 1000
 
 BLOCKING = "0.123.0"
@@ -49,11 +49,8 @@ class Capacity:
 class Queue:
     """Reads and edits the `sending_queue` of one exporter.
 
-    Args:
-        scope: the user's terms.
-        name: the exporter's name.
-        exporter: the exporter's settings.
-        may_block: false if another exporter gets the same lines, and must go on.
+    `may_block` is false if another exporter gets the same lines, and must go on when this queue is
+    full. The methods return edits, and change nothing.
     """
 
     scope: EditScope
@@ -94,13 +91,13 @@ class Queue:
 
     @property
     def keeps_request_limit(self) -> bool:
-        """Return whether the user limits the requests, so that smaller ones shrink the queue."""
+        """Return whether the user's size in requests must stay. Small batches then waste room."""
         if self.unit != "requests":
             return False
         return self.scope.must_keep(self.settings["queue_size"], is_default=self.has_default_size)
 
     def version_min(self, *, on_disk: bool = False) -> str:
-        """Return the oldest version in which the edits work with the settings that stay."""
+        """Return the version that this queue's edits need, or an empty text if any will do."""
         if self.exporter_type == "elasticsearch":
             return ELASTICSEARCH_RETRIES
         return BYTE_LIMITS if on_disk and self.unit != "requests" else ""

@@ -26,7 +26,7 @@ _DEFAULT_RETRY_S = 300
 
 _ELASTICSEARCH_DEFAULT_RETRIES = 2
 _ELASTICSEARCH_DEFAULT_TIMEOUT_S = 90
-_ELASTICSEARCH_RETRIES = 1_000_000
+_ELASTICSEARCH_RETRIES = 1_000_000  # This stands for retries without end.
 _HOUR_S = 3600
 
 
@@ -75,7 +75,7 @@ def _common_retry_edits(
     retry = component["retry_on_failure"]
     edits = []
     if not retry["enabled"].flag(default=is_on_by_default):
-        # To turn the retries off is a limit too.
+        # Retries that the user has turned off count as a limit that the user chose.
         if scope.must_keep(retry["enabled"], is_default=not is_on_by_default):
             return []
         edits += retry["enabled"].set(True)
@@ -144,7 +144,7 @@ def _retry_limits(queue: Queue) -> Iterator[OutageLimit]:
     fixed_keys = {edit.path[-1] for edit in _exporter_retry_edits(queue)}
     key = limit.path[-1]
     reason = f"the exporter `{queue.name}` reaches its `{key}`, and drops the batch"
-    if limit_s:
+    if limit_s:  # Zero means that there is no limit.
         yield OutageLimit(limit_s, reason, lifted_by=_RETRIES_FIX if key in fixed_keys else "")
     if "timeout" in fixed_keys:
         yield OutageLimit(_HOUR_S, reason)

@@ -21,8 +21,8 @@ from lab.shippers.fixes.rules.otel_collector_retries import outage_limits
 from lab.shippers.fixes.rules.scenario_groups import (
     FULL_BUFFER,
     RESTARTS,
-    UPDATES,
     UPDATES_IN_OUTAGE,
+    UPDATES_WITHOUT_OUTAGE,
 )
 from lab.shippers.fixes.rules.storage import Storage, outlasts_pod, storage_as_root, unused_name
 from lab.shippers.fixes.versions import newest
@@ -57,7 +57,7 @@ class Extension:
 
 
 def choose_extension(root: Setting, storage: Storage) -> Extension:
-    """Return an extension on the node, or else one that is as good as the storage, or a new one."""
+    """Reuse an extension on the node, or else one as durable as `storage`, or else define one."""
     started = root["service"]["extensions"]
     names = [name for name in started.texts() if type_of(name) == "file_storage"]
     for name in names:
@@ -82,7 +82,7 @@ def choose_extension(root: Setting, storage: Storage) -> Extension:
 
 
 def _is_durable_enough(root: Setting, extension_name: str, storage: Storage) -> bool:
-    """Return whether an extension is named, and its state lasts as long as new state would."""
+    """Return whether an extension's state lasts as long as new state. No name means no state."""
     if type_of(extension_name) != "file_storage":
         return bool(extension_name)  # Other types of extension keep their state outside the pod.
     return storage.is_durable_enough(storage_folder(root["extensions"][extension_name]))
@@ -270,5 +270,5 @@ def state_as_root(route: CollectorRoute) -> Iterator[Fix]:
             "The offsets and the queue end with the pod, "
             "so an update loses the waiting lines and skips to the end of each file."
         )
-        fix = Fix("state-on-node", UPDATES + UPDATES_IN_OUTAGE, cause, tuple(edits))
+        fix = Fix("state-on-node", UPDATES_WITHOUT_OUTAGE + UPDATES_IN_OUTAGE, cause, tuple(edits))
         yield extension.add_to(fix)

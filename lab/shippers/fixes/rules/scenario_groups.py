@@ -1,13 +1,19 @@
 """Groups the scenarios of a shipper test in which the same cause loses lines.
 
-A fix names the scenarios in which it can help, and most fixes name one of these groups.
+A *scenario* is one fault that the test injects while pods log, such as an outage of the server. A
+fix names the scenarios in which it can help, and most fixes name one of these groups.
 """
 
-UPDATES = ("rolling-update", "update-full-log")
-UPDATES_AFTER_FILE_IS_GONE = ("backlog-then-update", "deleted-pods-then-update")
-UPDATES_IN_OUTAGE = ("update-in-outage", *UPDATES_AFTER_FILE_IS_GONE)
+UPDATES_WITHOUT_OUTAGE = ("rolling-update", "update-full-log")
+"""The shipper's pod is replaced while the destination works."""
 
-RESTARTS = (*UPDATES, "kill-in-outage", *UPDATES_IN_OUTAGE)
+UPDATES_WITH_DELETED_LOGS = ("backlog-then-update", "deleted-pods-then-update")
+"""The pod is replaced in an outage, after the files of some waiting lines have been deleted."""
+
+UPDATES_IN_OUTAGE = ("update-in-outage", *UPDATES_WITH_DELETED_LOGS)
+"""The pod is replaced while lines wait for the destination, whether or not their files remain."""
+
+RESTARTS = (*UPDATES_WITHOUT_OUTAGE, "kill-in-outage", *UPDATES_IN_OUTAGE)
 """The shipper's process ends, and with it whatever it held in memory."""
 
 FULL_BUFFER = ("backlog", "deleted-pods")
@@ -33,6 +39,6 @@ NEW_FILES = (
     "container-crash",
     "pod-replaced",
     *FULL_BUFFER,
-    *UPDATES_AFTER_FILE_IS_GONE,
+    *UPDATES_WITH_DELETED_LOGS,
 )
 """A log file may be gone before the shipper has noticed it."""

@@ -29,10 +29,9 @@ _EXAMPLE_POD_LOGS = (
 
 @dataclass(frozen=True, slots=True)
 class EditScope:
-    """Holds a config and the user's terms for its fixes.
+    """Holds a config, and what the user allows the fixes to do with it.
 
     Args:
-        config: the deployment.
         allowed: the costs that the user accepts.
         namespace: the writers' namespace. If it is empty, the lines of all pods count.
         empty_dir: whether new state must not be in a folder of the node.

@@ -33,7 +33,7 @@ DISK_BUFFER_BYTES_MIN = 250_000_000
 """The lab suggests raising a smaller limit. The scenario `backlog` needs about 100 MB."""
 STATE_ON_NODE = "/var/lib/log-shipper"
 _RELEASE_LABEL = "app.kubernetes.io/instance"
-_FOLDER_TYPES = (None, "", "Directory", "DirectoryOrCreate")
+_FOLDER_TYPES = (None, "", "Directory", "DirectoryOrCreate")  # A hostPath's type is optional.
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,12 +41,10 @@ class Storage:
     """Describes the folder for new state.
 
     Args:
-        container: the shipper's container.
         folder: the folder's path in the container.
         is_on_node: whether the folder outlasts the pod. Otherwise it is an emptyDir.
         edits: the changes of the pod that provide the folder.
         choices: what the user must allow for these changes.
-        note: what the user must know about the folder.
     """
 
     container: Container = field(repr=False)
@@ -182,7 +180,7 @@ def _new_empty_dir(
 
 
 def _new_host_path(config: ShipperConfig, name: str, folder: str) -> Storage:
-    """Return a folder that no other release has, since a shipper sends all that it finds there."""
+    """Return a folder for this release alone, since a shipper sends any buffer that it finds."""
     container = config.container
     workload = container.workload["metadata"]["name"]
     pod_field_by_variable = {}
@@ -197,7 +195,7 @@ def _new_host_path(config: ShipperConfig, name: str, folder: str) -> Storage:
         node_path = f"{STATE_ON_NODE}/{workload}"
 
         pod_field_by_variable["STATE_NAMESPACE"] = "metadata.namespace"
-        if label := _release_label(container, guessed_name):
+        if label := _release_label_key(container, guessed_name):
             pod_field_by_variable["STATE_RELEASE"] = f"metadata.labels['{label}']"
 
     variables = [
@@ -216,7 +214,7 @@ def _new_host_path(config: ShipperConfig, name: str, folder: str) -> Storage:
     return Storage(container, folder, edits=(*variables, volume), note=note)
 
 
-def _release_label(container: Container, guessed_name: str) -> str:
+def _release_label_key(container: Container, guessed_name: str) -> str:
     """Return the key of a pod's label that tells one release from another, or an empty text."""
     if _RELEASE_LABEL in section(container.workload, "spec", "template", "metadata", "labels"):
         return _RELEASE_LABEL

@@ -1,8 +1,8 @@
 """Lists the programs that have rules, and runs their rules on a deployment.
 
-The rules run three times: with the user's limits kept, with those limits free, and for the lines
-of all pods. The first difference shows which edits need `--allow change-limits`, and the second
-which edits no test can prove.
+A *rule* looks for one cause of lost lines. The rules run three times. The first run keeps the
+user's limits. The second may change them, so its further edits need `--allow change-limits`. The
+third covers the lines of all pods and not only the test's, so no test proves its further edits.
 
 To add a program, write its `find_fixes`, add it to `RULES`, and list its versions in `versions`.
 """
@@ -74,8 +74,8 @@ def _fixes_with_marked_limits(scope: EditScope) -> Iterator[Fix]:
 
     for fix in rules(replace(scope, allowed=[*other_choices, "change-limits"])):
         smaller_fix = within_limits.get(fix.name)
-        free_edits = smaller_fix.edits if smaller_fix else ()
-        limit_edits = tuple(edit for edit in fix.edits if edit not in free_edits)
+        edits_within_limits = smaller_fix.edits if smaller_fix else ()
+        limit_edits = tuple(edit for edit in fix.edits if edit not in edits_within_limits)
         if not limit_edits:
             if may_change_limits:
                 yield fix

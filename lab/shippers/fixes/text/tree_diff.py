@@ -15,7 +15,7 @@ from lab.shippers.fixes.text.trees import are_equal
 
 @dataclass(frozen=True, slots=True)
 class TreeStep:
-    """Changes one entry of a mapping or a list. `insert` moves a list's later items back."""
+    """Changes one entry of a mapping or a list. `insert` adds an item before that index."""
 
     action: Literal["set", "insert", "remove"]
     path: KeyPath

@@ -29,13 +29,11 @@ class YamlNode:
     """Holds a value and its place in the text.
 
     Args:
-        kind: the kind of value.
         start: the position of its first character, or of its properties if it has any.
         end: the position after its last character.
         style: a scalar's quote or block indicator, "flow" for a flow collection, or else empty.
         text: the value of a scalar.
         anchor: the anchor that the value defines, or that an alias refers to.
-        entries: the entries of a collection.
         target: the value that an alias refers to.
     """
 
@@ -100,7 +98,6 @@ class YamlEntry:
         start: the position of the key or the dash.
         indicator_end: the position after the colon or the dash.
         key: the key, or None in a list.
-        value: the value or the item.
     """
 
     start: int

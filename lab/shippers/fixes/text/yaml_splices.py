@@ -1,7 +1,7 @@
 """Replaces, inserts or removes one entry of a YAML collection by cutting and joining the text.
 
-The text must have Unix line ends and a final line break. The positions come from `yaml_nodes`,
-which also explains the terms. No result is checked here: `yaml_text` parses each one again.
+A *flow* collection is in brackets, and a *block* collection is not. The text must have Unix line
+ends and a final line break. No result is checked here: `yaml_text` parses each one again.
 """
 
 import re
@@ -124,7 +124,7 @@ def _rewrite_literal_block(text: str, block: YamlNode, column: int, value: str) 
 
 
 def insert_entry(text: str, parent: YamlNode, place: str | int, value: Any, style: Style) -> str:
-    """Add a key at the end of a mapping, or an item at an index of a list. Neither is empty."""
+    """Add a key at the end of a mapping, or an item at a list's index. `parent` is not empty."""
     key = place if isinstance(place, str) else None
     index = len(parent.entries) if isinstance(place, str) else place
     if parent.style == "flow":

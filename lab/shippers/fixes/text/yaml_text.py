@@ -198,7 +198,7 @@ def _replace_root(text: str, root: YamlNode | None, value: Any, style: Style) ->
 
 
 def _explain_failure(text: str, path: KeyPath, steps: list[TreeStep], document: int) -> Refused:
-    """Return the error for an edit at `path` whose steps gave no right text."""
+    """Return the error for an edit at `path` whose steps did not give the intended tree."""
     root = _read_root(text, document)
     if root:
         shared_ids = {id(node.target) for node in root.walk() if node.target}
