@@ -1,8 +1,8 @@
 """Keeps every attempt of a run on containers, so that a study's tables can show all of them.
 
-A study repeats a run that failed or whose verdict is unknown. The latest attempt has the run's
-folder, such as `01-rsyslog`. Earlier ones are renamed: `unknown-1-01-rsyslog` if the attempt was
-completed, and `broken-2-01-rsyslog` if it was not.
+A study repeats a run that failed or whose verdict is unknown, and each execution is an *attempt*.
+The latest attempt has the run's folder, such as `01-rsyslog`. Earlier ones are renamed:
+`unknown-1-01-rsyslog` if the attempt was completed, and `broken-2-01-rsyslog` if it was not.
 """
 
 import re
@@ -70,12 +70,13 @@ def _number_by_earlier_attempt(folder: Path) -> dict[Path, int]:
 
 
 def _read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
-    """Return an attempt's CPU caps, its backlog, and when its timeline began."""
+    """Return an attempt's CPU caps, its backlog of logs, and the end of its steady phase."""
     try:
         record, steady_end_s = read_sizing(folder / HISTORY_FILE)
     except (OSError, EOFError, ValueError):
         return {}  # An aborted attempt may have no history, or only a part of a line.
 
+    # "sizing" has the caps and the CPU use under them. An older history has only "caps".
     settings = record.to_settings()
     sizing = dict(settings.get("sizing", settings.get("caps", {})))
     if verdict and verdict.backlog:

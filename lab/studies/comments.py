@@ -1,6 +1,7 @@
 """Reduces a Python or YAML file to what affects a run, so that a comment changes no digest.
 
-The result is a dump of what the parser finds. Stored studies have digests of this exact form.
+A study stores a digest of each file that its runs depend on, and refuses to continue if one
+differs. The result is a dump of what the parser finds, and stored digests need this exact form.
 """
 
 import ast
@@ -59,4 +60,5 @@ def _simplify_syntax_tree(node: object) -> object:
 
 
 def _is_docstring(node: object) -> bool:
+    """Return whether a statement is a bare constant, which has no effect wherever it stands."""
     return isinstance(node, ast.Expr) and isinstance(node.value, ast.Constant)

@@ -1,11 +1,11 @@
-"""Executes the runs of a study on kind or on an existing cluster.
+"""Executes the runs of a study on kind (the lab's own cluster) or on an existing cluster.
 
 The sweep or the edge search decides which run comes next. `ContainerRunner` makes sure that all
-runs get the same files and images, and that a run can keep the CPU caps of an earlier one (see
-`shared_caps.py`).
+runs get the same files and images. It also lets a run *follow* an earlier one: the nodes' CPU caps
+are then derived from that run, and not *sized* anew from the nodes' use (see `shared_caps.py`).
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 from typing import Any, Self
@@ -31,7 +31,7 @@ from lab.sizing.corrections import STEADY_PHASE_ONLY
 from lab.studies.attempts import read_attempts, rename_earlier_attempt
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
-from lab.studies.shared_caps import record_to_follow
+from lab.studies.shared_caps import FOLLOW_NO_RUN, RunsToFollow, record_to_follow
 from lab.studies.study import Study, completed_verdict, has_conclusive_run
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, field_of, location_of
 
@@ -102,7 +102,7 @@ class ContainerRunner:
         self,
         planned: PlannedRun,
         experiment: Experiment,
-        caps_of: Iterable[Path] | None,
+        caps_of: RunsToFollow,
         *,
         keep_caps: bool = True,
     ) -> Verdict:
@@ -111,16 +111,16 @@ class ContainerRunner:
         Args:
             planned: names the run and its folder.
             experiment: what to run.
-            caps_of: None if the run sizes its own nodes. Otherwise the run follows the first
-                conclusive run in these folders, or else a steady phase of the first variant.
-            keep_caps: if False, the run takes only the multiple and the length of the flood from
-                the run that it follows, and not the caps themselves.
+            caps_of: the run follows the first of these runs that is conclusive, or else the
+                run in `SIZING_FOLDER`. An existing cluster has no caps, so it ignores this.
+            keep_caps: if False, the run takes only the ratio of cap to use and the length of the
+                log flood from the run that it follows, and not the caps themselves.
 
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
         sizing = None
-        if caps_of is not None and not self._target:
+        if caps_of is not FOLLOW_NO_RUN and not self._target:
             conclusive_runs = filter(has_conclusive_run, caps_of)
             sizing = record_to_follow(conclusive_runs, experiment, keep_caps=keep_caps)
             if sizing is None:
@@ -130,7 +130,7 @@ class ContainerRunner:
         return self._execute(experiment, planned, self._study.folder / planned.folder, sizing)
 
     def _ensure_sizing_run(self) -> Path:
-        """Return the folder of a run that has only the steady phase of the first variant."""
+        """Run only the first variant's steady phase, unless that is stored. Return its folder."""
         folder = self._study.folder / SIZING_FOLDER
         # A study without runs may have been changed since its nodes were sized.
         if completed_verdict(folder) and self._study.has_runs():
@@ -141,7 +141,7 @@ class ContainerRunner:
         )
         steady_only = (*STEADY_PHASE_ONLY, "stop_early=false", "recovery_s_min=null")
         settings = (*self._study.first_variant.settings, *steady_only)
-        planned = PlannedRun(0, Variant((), changes=settings))
+        planned = PlannedRun(round=0, variant=Variant(varied=(), changes=settings))
         self._execute(self._loader.load(settings), planned, folder, sizing=None)
         return folder
 
@@ -193,7 +193,7 @@ class ContainerRunner:
         self._study.verify_and_record_inputs(images | deployments)
 
     def _image_digests(self) -> dict[str, str]:
-        """Return the ID of each image that the runs use, as far as it exists yet."""
+        """Return the ID of each image that the runs use and that exists, by a name for messages."""
         tags = {image.tag for image in IMAGES if image.on != "build"}
         if self._target:
             tags.add(image_of_part("locust").tag)
@@ -212,6 +212,7 @@ class ContainerRunner:
 
 
 def _refuse_varied_nodes(study: Study) -> None:
+    """Refuse a study that varies a field of `shape`, which describes the lab's own nodes."""
     settings = list(study.plan.varied)
     for variant in study.experiments:
         settings += variant.settings

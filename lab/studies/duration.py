@@ -1,7 +1,8 @@
 """Estimates how long runs on containers take, so that a long command can say so first.
 
 The estimate is a fixed time for the setup, plus the experiment's own phases, minus what stopping
-early usually saves. The *flood* is the time in which the shippers send their backlog of logs.
+early usually saves. The *flood* is the time in which the shippers send their backlog of logs, and
+`FLOOD_S` is its usual length.
 
 A simulated run must work without the clients for containers, so those imports are local.
 """
@@ -20,10 +21,10 @@ SIZING_S = 50.0
 """Finding the nodes' CPU caps adds about this much."""
 
 FIX_SETUP_S = 60.0
-"""A quota in Kafka adds about this much, and so do kustomize components."""
+"""A fix that must be installed adds about this much: a quota in Kafka, or kustomize components."""
 
 EARLY_RECOVERY_S = 120.0
-"""With `stop_early`, `cascade` ends about this far into its recovery phase."""
+"""With `stop_early`, the experiment `cascade` ends about this far into its recovery phase."""
 
 
 def estimate_run_s(experiment: Experiment) -> float:
@@ -67,7 +68,7 @@ def describe_minutes(experiments: Iterable[Experiment], *, on_kind: bool = True)
 
 
 def announce_run(experiment: Experiment, *, on_kind: bool) -> str:
-    """Say how long one run takes, and how much longer if it cannot stop early."""
+    """Return a text on how long one run takes, and how much longer if it cannot stop early."""
     minutes = describe_minutes([experiment], on_kind=on_kind)
     announcement = f"This run of {experiment.name} takes {minutes}."
 
@@ -83,7 +84,7 @@ def _skipped_s(experiment: Experiment) -> float:
     if not experiment.stop_early:
         return 0.0
 
-    # The last links fire when the lost nodes return, which is after the flood.
+    # The cascade's last steps happen when the lost nodes return, so a longer flood delays the end.
     recovery_s = EARLY_RECOVERY_S + max(0.0, _estimate_flood_s(experiment) - FLOOD_S)
     recovery_s = max(recovery_s, experiment.recovery_s_min or 0.0)
     return max(0.0, experiment.recovery_s - recovery_s)
@@ -95,11 +96,12 @@ def _estimate_flood_s(experiment: Experiment) -> float:
     from lab.sizing.corrections import BACKLOG, may_correct, reference_experiment  # noqa: PLC0415
     from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
 
+    # Where the lab may choose the backlog, it chooses one that takes FLOOD_S.
     backlog_s = experiment.workload.backlog_s
     if not backlog_s or not experiment.shape.capped or may_correct(experiment, BACKLOG):
         return FLOOD_S
 
-    # The backlog stays as the user set it, so it is compared with one that takes FLOOD_S here.
+    # The backlog stays as the user set it, so it is compared with the one that the lab would take.
     usual_backlog_s = reference_experiment().workload.backlog_s
     calibration = load_last_calibration()
     if calibration:

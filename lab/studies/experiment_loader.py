@@ -21,7 +21,7 @@ from lab.studies.study import PLAN_FILE, has_finished_run
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, field_of
 
 Settings = tuple[str, ...]
-"""The `FIELD=VALUE` settings of a variant."""
+"""The `FIELD=VALUE` settings of a *variant*, one of the configurations that a study compares."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,7 +31,7 @@ class ExperimentLoader:
     Args:
         source: the experiment as it is written today.
         changes: `FIELD=VALUE` settings for all runs.
-        stored: the experiment of each variant, if the study began with another version.
+        stored: each variant's experiment as the study began with it. Empty if `source` applies.
     """
 
     source: ExperimentSource
@@ -39,7 +39,7 @@ class ExperimentLoader:
     stored: Mapping[Settings, ExperimentSource] = field(default_factory=dict)
 
     def continuing(self, plan: StudyPlan, variants: Sequence[Variant], folder: Path) -> Self:
-        """Return the loader with which `plan` continues the study in `folder`, if there is one."""
+        """Return a loader for the stored experiments in `folder` if they differ, or else `self`."""
         try:
             if not (is_builtin(plan.experiment) and has_finished_run(folder)):
                 return self
@@ -57,6 +57,7 @@ class ExperimentLoader:
         Raises:
             Refused: the result is not a valid experiment.
         """
+        # A run may add settings to those of its variant, so the variant is found as a prefix.
         prefixes = [prefix for prefix in self.stored if tuple(settings[: len(prefix)]) == prefix]
         if not prefixes:
             return load_experiment(self.source, [*self.changes, *settings])
@@ -76,7 +77,10 @@ class ExperimentLoader:
 
 
 def _mark_as_set_by_user(experiment: Experiment, settings: Sequence[str]) -> Experiment:
-    """Record that the user has set these fields and all below them, which no stored file tells."""
+    """Mark the fields of these settings, and their subfields, as set by the user.
+
+    The lab never adapts such a field to the machine, and a stored experiment lacks the marks.
+    """
     prefixes = tuple(f"{field_of(setting).strip()}." for setting in settings)
     paths = [setting.path for setting in iter_settings(experiment)]
     return experiment.with_user_set(path for path in paths if f"{path}.".startswith(prefixes))
@@ -88,7 +92,8 @@ def _read_stored_experiments(
     """Return each variant's stored experiment as text, or nothing if the study is another one."""
     stored = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
     names = {ALIASES.get(name, name) for name in (stored["experiment"], plan.experiment)}
-    if len(names) > 1 or tuple(stored["changes"]) != plan.changes:
+    is_same_experiment = len(names) == 1
+    if not is_same_experiment or tuple(stored["changes"]) != plan.changes:
         return {}
 
     texts = {}

@@ -1,7 +1,8 @@
 """Tests fixes against a run of the same experiment without them.
 
-A *fix* should prevent the collapse, and the *unfixed* run is its control. The control shows that
-the collapse happens on this machine, and decides the size of the nodes. A recent run can be reused.
+A *fix* should prevent the platform's collapse, and the *unfixed* run is its control. The control
+shows that the collapse happens on this machine, and decides the nodes' CPU limits, called *caps*.
+On kind, the lab's own cluster, a recent run can be reused as the control.
 """
 
 import json
@@ -71,6 +72,7 @@ class FixTest:
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
         fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
 
+        # The expectations always differ, so they do not count as a change.
         expectation_fields = {"expected", "hypothesis_links", "recovery_s_min"}
         before = unfixed.model_dump(exclude=expectation_fields)
         after = fixed.model_dump(exclude=expectation_fields)
@@ -100,9 +102,9 @@ class FixTest:
         return record_to_follow([unfixed_run], self.fixed, keep_caps=keep_caps)
 
     def unfixed_run_on_kind(self, out: Path | None, command: str, console: LabConsole) -> JudgedRun:
-        """Return a recent run without the fixes, or make one now, which records `command`.
+        """Run the control, which takes minutes, unless a recent run can be reused. Return it.
 
-        `out` is the folder for the later run with the fixes.
+        `out` is the folder for the later run with the fixes, and `command` repeats the control.
 
         Raises:
             LabError: `out` is taken, or the run was refused, aborted or not healed.
@@ -141,6 +143,7 @@ class FixTest:
                     header = read_header(folder)
                     start = datetime.fromisoformat(header.get("started_utc") or "")
                     is_recent = now - start <= UNFIXED_RUN_AGE_MAX
+                    # Only a run on an existing cluster records the address of an API server.
                     is_on_kind = not (header.get("host") or {}).get("server")
                     if is_recent and is_on_kind and self._is_conclusive_unfixed_run(folder):
                         started_at[folder] = start
@@ -181,11 +184,11 @@ class FixTest:
         verdict = completed_verdict(folder)
         if verdict is None:
             return False
-        # A run that broke a limit is conclusive, although its links may have no verdict.
+        # A run that broke an SLO is never inconclusive, so its verdict needs a check of its own.
         return verdict.verdict != "unknown" and not verdict.is_inconclusive
 
     def _has_unfixed_experiment(self, folder: Path) -> bool:
-        """Compare a run's experiment, except for the machine's corrections and `stop_early`."""
+        """Return whether a run had `unfixed`, as adapted to the machine. `stop_early` may vary."""
         # A simulated run must work without the clients for containers.
         from lab.sizing.corrections import Corrections  # noqa: PLC0415
 
@@ -220,7 +223,8 @@ def arms_with_fixes(
 ) -> tuple[str, ...]:
     """Return the arms of a study, followed by one `NAME: FIELD=VALUE ...` for each fix.
 
-    If there are only fixes, the unchanged experiment comes first, as their control.
+    An *arm* is a named list of settings that a study compares with others. If there are only fixes,
+    the unchanged experiment comes first, as their control.
 
     Raises:
         Refused: a fix does not exist.

@@ -26,12 +26,12 @@ BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
 """Older studies have digests of whole files. For the lab's own files, this file maps each such
 digest to the digest without comments."""
 
-FORMER_SIMULATOR_DIGESTS = ("0d7c2cc2e35129ad", "1fda437af4148b2d", "aeca13d6bc6835af")
-"""These versions of the simulator give the same events as today's (tests/sim/test_released.py), so
-a study that began with one of them continues."""
-
 EQUAL_SIMULATOR_DIGESTS = ("1b88ee0eff808eff", "61f12f4a493edc99")
-"""These versions of the simulator, 04209df7 and 3a307327, also give the same users' requests."""
+"""The simulators of the commits 04209df7 and 3a307327 give the same events as today's
+(tests/sim/test_released.py), so a study that began with one of them continues."""
+
+FORMER_SIMULATOR_DIGESTS = ("0d7c2cc2e35129ad", "1fda437af4148b2d", "aeca13d6bc6835af")
+"""These older simulators differ in one point: the users' requests do not fail with the balancer."""
 
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
@@ -46,11 +46,11 @@ def changed_inputs(
     """Return the names of the stored inputs that have another content today."""
     converted = json.loads(BYTE_DIGESTS_FILE.read_bytes())
 
-    # An older study has the digests of the user's whole files, with their comments.
+    # These pairs of a name and a stored digest count as unchanged. For the user's files, an older
+    # study has the digests of the whole files, with their comments.
     equivalent = set(user_file_digests(experiments).items())
     equivalent |= {(SIMULATOR_CODE, equal) for equal in EQUAL_SIMULATOR_DIGESTS}
-    # In the former simulators, the users' requests did not fail with the balancer.
-    if not any(map(_limits_requests_through_balancer, experiments)):
+    if not any(map(_has_slo_on_requests_through_balancer, experiments)):
         equivalent |= {(SIMULATOR_CODE, former) for former in FORMER_SIMULATOR_DIGESTS}
 
     changed = []
@@ -94,7 +94,7 @@ def _combine_digests(digests: list[str]) -> str:
     return digest([text.encode() for text in digests])
 
 
-def _limits_requests_through_balancer(experiment: Experiment) -> bool:
+def _has_slo_on_requests_through_balancer(experiment: Experiment) -> bool:
     if experiment.workload.through != "balancer":
         return False
     return any(limit.definition.origin == "requests" for limit in experiment.limits)
@@ -118,7 +118,9 @@ def _simulator_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
 
 def _project_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     root = paths.project()
-    entries = [entry for folder in PROJECT_FOLDERS for entry in (root / folder).rglob("[!.]*")]
+    entries: list[Path] = []
+    for folder in PROJECT_FOLDERS:
+        entries += (root / folder).rglob("[!.]*")  # Hidden files do not count.
     files = [entry for entry in entries if entry.is_file()]
     names = [file.relative_to(root).as_posix() for file in files if "__pycache__" not in file.parts]
 

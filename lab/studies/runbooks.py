@@ -1,8 +1,9 @@
 """Compares runbooks by the time until the platform recovers.
 
 A *runbook* is a list of actions that an operator takes during an incident. The comparison is a
-sweep with one arm for each runbook, and a control arm that does nothing. Stored runs, such as one
-in which the user acted by hand, can be shown beside them.
+sweep, which runs each of its *arms* once in every round. There is an arm for each runbook, and a
+*control* that does nothing. Stored runs, such as one in which the user acted by hand, can be shown
+beside them.
 """
 
 import shlex
@@ -39,14 +40,19 @@ CONTROL = "do-nothing"
 
 PAGE_FILE = "recovery.html"
 TABLE_FILE = "recovery.md"
+
 ORDER_SEED = 20190115
+"""The seed shuffles the arms. It is fixed, because a sweep continues only with the same seed."""
+
+LINES_BESIDE_RESULT = 4
+"""The printed table leaves this much of the screen to the command's other output."""
 
 RunbooksByName = Mapping[str, Sequence[OperatorAction]]
 
 
 @dataclass(frozen=True, slots=True)
 class RunbookComparison:
-    """Holds a planned comparison. Its sweep has no variant if only stored runs are compared."""
+    """Holds a planned comparison. `study` has no experiments if only stored runs are compared."""
 
     study: Study
     loader: ExperimentLoader
@@ -105,7 +111,8 @@ class RunbookComparison:
         if console.verbose:
             console.line(table)
         else:
-            console.line("", *screen_lines(runs, screen.LINES - 4, console.columns))
+            room = screen.LINES - LINES_BESIDE_RESULT
+            console.line("", *screen_lines(runs, room, console.columns))
         console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
 
     def _read_sweep_runs(self, rounds: int) -> list[RunbookRun]:
@@ -158,7 +165,7 @@ def _read_arguments(arguments: Sequence[str]) -> tuple[RunbooksByName, list[Runb
         path = expand_user(argument)
         if argument and path.is_dir():  # An empty argument would mean the current folder.
             report = path.resolve() / "report.html"
-            stored_runs.append(_read_run(path, None, report.as_uri()))
+            stored_runs.append(_read_run(path, f"{report.parent.name} (stored)", report.as_uri()))
             continue
 
         steps = load_runbook(argument)
@@ -197,12 +204,10 @@ def _runbook_name(argument: str) -> str:
     return as_arm_name(name).strip() or "runbook"
 
 
-def _read_run(folder: Path, runbook: str | None, href: str) -> RunbookRun:
-    """Read a run. Without the name of its runbook, the run is named after its folder."""
+def _read_run(folder: Path, name: str, href: str) -> RunbookRun:
+    """Read a run for the comparison, which shows it as `name` with a link to `href`."""
     history, verdict = read_and_judge(folder)
     if verdict.recovery is None:
         cause = "it has no runbook and was not held"
         raise Refused(f"compare the run {folder}", cause, "lab run rehearsal --runbook NAME")
-
-    name = runbook or f"{folder.resolve().name} (stored)"
     return summarize_for_comparison(name, href, history, verdict, verdict.recovery)

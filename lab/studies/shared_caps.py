@@ -2,19 +2,28 @@
 
 A node's *cap* is the most CPU that it may use. A run normally sizes its own caps, as a *multiple*
 of the nodes' use at rest. If a variant changes that use, its own caps would cancel the very change
-that it tests, so it keeps the caps of the first run. docs/developing/sizing.md has the full rules.
+that it tests, so it keeps the caps of the first run. A run *follows* another if it takes either the
+caps or the multiple from there. docs/developing/sizing.md has the full rules.
 """
 
 import json
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
+from typing import Final
 
 from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.history.sizing import SizingRecord
 from lab.runner.folder import EXPERIMENT_FILE
+
+RunsToFollow = Sequence[Path] | None
+"""The folders of the runs that a run may follow, best first, or one of the next two constants."""
+FOLLOW_NO_RUN: Final = None
+"""The run sizes its own nodes."""
+FOLLOW_SIZING_RUN: Final = ()
+"""The run follows an extra run without faults, which only sizes the nodes for the usual load."""
 
 
 def must_keep_caps(first: Experiment, other: Experiment) -> bool:
@@ -26,7 +35,7 @@ def must_keep_caps(first: Experiment, other: Experiment) -> bool:
 def follows_first_run(first: Experiment, other: Experiment) -> bool:
     """Return whether a study sizes `other` from a run of `first`, by its caps or its multiple.
 
-    Of the capped variants, only one that changes just the nodes' shape is sized alone.
+    With caps, that is always so, unless `other` has the same load at rest on different nodes.
     """
     has_same_capped_nodes = first.shape.capped and first.shape == other.shape
     return must_keep_caps(first, other) or has_same_capped_nodes
@@ -52,10 +61,11 @@ def record_to_follow(
     for folder in folders:
         history = History.read(folder / HISTORY_FILE)
         record = history.sizing
-        if not (record.caps and record.caps.core_cap_cores):
+        if not (record.caps and record.caps.core_cap_cores):  # A cap of 0 is no cap.
             continue
 
-        # If the experiment asks for another multiple, the app nodes' cap is scaled to match.
+        # If the experiment asks for another multiple, the app nodes' cap is scaled to match. The
+        # stored multiple was corrected for this machine, so the new one is corrected as well.
         stored_experiment = json.loads((folder / EXPERIMENT_FILE).read_bytes())
         corrected = Corrections(record.values_for_machine).apply(experiment)
         factor = corrected.shape.cap_multiple / stored_experiment["shape"]["cap_multiple"]

@@ -132,7 +132,7 @@ class RunRequest:
         dispatch.print_plan(self.experiment, console, self.target)
 
     def _run(self, experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
-        """Make one run that depends on no other run."""
+        """Make one run whose nodes are sized without regard to another run."""
         if self.world == "kind":
             console.text(announce_run(self.experiment, on_kind=self.is_on_kind))
         return dispatch.run_experiment(
@@ -143,7 +143,7 @@ class RunRequest:
         """Find or make the control first, and then run with the fix under the same conditions."""
         control = fix.unfixed_run_on_kind(out, self.unfixed_command, console)
 
-        # The nodes' CPU caps follow those of the control, and the run lasts at least as long.
+        # The nodes' CPU limits are derived from the control, and the run lasts at least as long.
         sizing = fix.record_to_follow(control.folder)
         experiment = extend_to_outlast(self.experiment, [control.folder])
         run = dispatch.run_experiment(experiment, "kind", out, self.command, console, first=sizing)
@@ -153,6 +153,7 @@ class RunRequest:
 
     def _test_fix_elsewhere(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
         """Run with the fix, and then simulate the control. An existing cluster gets no control."""
+        # No control has run yet to tell how long is long enough, so the run lasts in full.
         experiment = extend_to_outlast(self.experiment, other_runs=[])
         run = self._run(experiment, out, console)
 

@@ -1,8 +1,9 @@
 """Ties a study to its folder, so that the same command can continue it later.
 
-A *study* is a sweep or an edge search. Its folder has its runs, and `sweep.json`, which records
-what they depend on: the arguments, each variant's experiment, and the digests of `inputs.py`. Runs
-under different conditions must not be mixed, so the study refuses to continue after any change.
+A *study*, a sweep or an edge search, runs *variants* of one experiment many times. Its folder has
+the runs, and `sweep.json`, which records what they depend on: the arguments, each variant's
+experiment, and the digests of its *inputs*, such as manifests and images. Runs under different
+conditions must not be mixed, so the study refuses to continue after any change.
 """
 
 import json
@@ -67,7 +68,10 @@ class Study:
         return has_finished_run(self.folder)
 
     def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
-        """Call `verify_and_record_inputs`, and warn if the stored runs recorded no inputs."""
+        """Verify the folder and store today's record in it, as `verify_and_record_inputs` does.
+
+        This also covers the deployed shippers, and warns if the stored runs recorded no inputs.
+        """
         deployments = deployment_digests(self.experiments.values(), console)
         stored = self.verify_and_record_inputs(deployments, dry_run=dry_run)
         if "inputs" not in stored:
@@ -81,8 +85,8 @@ class Study:
     ) -> PlanRecord:
         """Check that the stored runs had today's plan and inputs, and return their record.
 
-        Today's record is then stored, with `more_inputs`, the digests of images and deployments. A
-        study without a finished run may still be changed, and an unknown input is added.
+        Unless this is a `dry_run`, today's record is then stored. `more_inputs` has the digests of
+        images and deployments. An input that was not recorded before is added.
 
         Raises:
             Refused: the folder has another study, an input has changed, or the folder is unusable.
@@ -95,6 +99,7 @@ class Study:
                 cause = f"the folder is not empty and contains no {self.kind}"
                 raise Refused(tried_to_store, cause, ANOTHER_FOLDER_HINT)
 
+            # A study without a finished run may still be changed.
             stored = json.loads(file.read_text(encoding="utf-8")) if self.has_runs() else current
             self._refuse_changes(stored, current)
 
@@ -144,7 +149,7 @@ class Study:
 
 def has_finished_run(folder: Path) -> bool:
     """Return whether a study's folder has a finished run."""
-    for path in folder.glob("[0-9]*"):
+    for path in folder.glob("[0-9]*"):  # The name of a run begins with its number.
         # A simulated run is a JSON file, and a run on containers is a folder.
         is_simulated_run = path.suffix == ".json" and path.is_file()
         if is_simulated_run or completed_verdict(path):

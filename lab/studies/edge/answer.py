@@ -1,7 +1,9 @@
 """States the result of an edge search in sentences, for the terminal, the page and the exports.
 
 A typical answer begins: "Your nodes survive Kafka being away for 95 s. With 125 s, ...".
-`limits.py` and `shipper.py` add the sentences about limits and about a tested shipper.
+`limits.py` and `shipper.py` add the sentences about *limits* (the experiment's SLOs) and about a
+tested log shipper. A *link* is a numbered step of the cascade, which *fires* if a run shows it. An
+attempt does not *count* if it was aborted, or if a *doubt*, such as a busy host, could explain it.
 """
 
 import re
@@ -27,12 +29,12 @@ FIRST_EFFECT_LINK = 2
 
 
 def describe_result(search: SearchResult) -> str:
-    """Return the whole answer for one arm: first about lost nodes, and then about limits."""
+    """Return the whole answer: first about lost nodes, and then about limits."""
     return " ".join(map(describe_view, search.views))
 
 
 def describe_view(search: SearchResult) -> str:
-    """Return the answer for one kind of harm; see `SearchResult.views`."""
+    """Return the answer for one *view* of a search, which judges either lost nodes or limits."""
     if search.doubted_harm:
         parts = [_doubted_harm_sentences(search, search.doubted_harm), _uncounted_sentences(search)]
     elif search.by_limits:
@@ -70,6 +72,7 @@ def attempt_rows(search: SearchResult) -> list[list[str]]:
     """Return a table row for each kind of outcome, such as `["lost nodes", "125, 170"]`."""
     rows = []
     for view in search.views:
+        # The keys are the values of `is_harmful`, which is None if an attempt does not count.
         if view.by_limits:
             titles = {False: "kept every limit", True: _harm(view), None: "not counted for limits"}
         else:
@@ -166,6 +169,7 @@ def _describe_harm(search: SearchResult, value: float) -> str:
     verdict = next(run.verdict for run in runs_with_value if run.link_fired(NODES_LOST_LINK))
     loss = verdict.link(NODES_LOST_LINK)
 
+    # If the fault itself takes nodes down, only the loss of other nodes is harm.
     if search.has_injected_loss:
         count = len(loss.evidence["nodes"])
         verb = "was" if count == 1 else "were"

@@ -1,9 +1,13 @@
-"""Chooses the value of the next run for one arm of an edge search.
+"""Chooses the value of the next run of an edge search, which looks for where harm begins.
 
-The search first looks for lost nodes, and in the simulator also for the point of no recovery. For
-these links it asks the noise-tolerant bisection of `estimate.py`. If the experiment has limits, a
-plain bisection then looks for the first broken limit. Each part has a budget of runs.
-Each value follows from the results so far, so a search can continue from its stored runs.
+The search has up to two parts, each with its own *view* of the runs and its own budget of runs:
+
+1. It finds the thresholds of *links*, which are steps of the cascade: the loss of nodes, and in the
+   simulator also the failure to recover. This uses the noise-tolerant bisection of `estimate.py`.
+2. If the experiment has *limits* (SLOs), a plain bisection finds where the first one breaks.
+
+Each value follows from the results so far, so a search can continue from its stored runs. All
+values are positive, so only None is false.
 """
 
 import math
@@ -23,15 +27,14 @@ LIMIT_RUNS_PER_SIDE = 2
 
 @dataclass(slots=True)
 class Bisection:
-    """Holds the state of one arm's search.
+    """Holds the state of the search for one variant of the experiment.
 
     Args:
         spec: what to search.
         links: the links whose thresholds are searched, in turn.
         result: the runs so far.
         stored_runs: how many of these runs an earlier command has made.
-        link_runs: the runs that count against the budget of the links.
-        limit_runs: the runs that count against the budget of the limits.
+        link_runs, limit_runs: how much of its budget each part has used.
     """
 
     spec: SearchSpec
@@ -52,6 +55,7 @@ class Bisection:
         self.stored_runs = len(self.result.runs)
 
     def add(self, trial: Trial) -> None:
+        """Add a completed run, and charge it to the budget of each part that asked for it."""
         for view in self.result.views:
             # An unknown run, or a stored run that was chosen for another range, uses no budget.
             if view.is_harmful(trial) is None or trial.value != self._bisect(view):
@@ -71,7 +75,8 @@ class Bisection:
         for view in self.result.views:
             if may_give_up and view.inconclusive:
                 continue
-            if value := self._bisect(view) or self._undecided_required_value(view):
+            value = self._bisect(view) or self._undecided_required_value(view)
+            if value:
                 return value
         return None
 
@@ -103,7 +108,7 @@ class Bisection:
         return None
 
     def _value_before_first_loss(self) -> float | None:
-        """Return a value that narrows a wide gap before the first loss, as an outlier can leave."""
+        """Return a value in the gap before the first loss of nodes, if an outlier left it wide."""
         axis = self.spec.axis
         first_harm = self.result.first_harm
         if first_harm is None or axis.step_of_value(first_harm) <= 0:

@@ -47,8 +47,8 @@ EdgeFound = Literal["edge", "none", "all"]
 class SearchAxis:
     """Spans the searched values on a logarithmic scale.
 
-    The harmful end may be the smaller one, as with a CPU cap. So code that asks which of two values
-    is more harmful compares their steps, and not the values themselves.
+    The harmful end may be the smaller one, as with a CPU limit. So to tell which of two values is
+    more harmful, compare their steps, and not the values themselves.
     """
 
     harmless: float
@@ -123,6 +123,8 @@ def estimate_threshold(
 ) -> ThresholdEstimate:
     """Estimate the threshold from the runs so far. `hint` is the simulator's estimate."""
     weights = _weigh_candidates(axis, outcomes, hint)
+
+    # These three are steps: 0 is the harmless end of the range, and `axis.steps` the harmful end.
     low = _step_at_quantile(weights, 0.1)
     median = _step_at_quantile(weights, 0.5)
     high = _step_at_quantile(weights, 0.9)
@@ -186,6 +188,7 @@ def _prior_weight(axis: SearchAxis, step: int, hint: float | None) -> float:
 
 
 def _harm_probability(steps_beyond_threshold: float) -> float:
+    """Return how likely a run does harm if its value lies this far beyond the threshold."""
     deviations = steps_beyond_threshold * math.log2(CANDIDATE_STEP_FACTOR) / NOISE_LOG2
     # Outliers keep the probability away from 0 and 1, so that one run rules out no candidate.
     return OUTLIER_SHARE + (1 - 2 * OUTLIER_SHARE) * NormalDist().cdf(deviations)

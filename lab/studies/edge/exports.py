@@ -1,7 +1,8 @@
 """Gives the result of an edge search to other programs: as pass or fail, JUnit XML and JSON.
 
 A search passes if it has an answer. With `--at-least`, it passes only if no value up to that one is
-harmful.
+harmful. There is one `SearchResult` for each *arm*, a variant of the experiment. It has a *view*
+for each kind of harm: lost nodes, and broken *limits* (SLOs), in this order.
 """
 
 from collections.abc import Iterator, Sequence
@@ -21,6 +22,7 @@ from lab.studies.edge.result import (
 from lab.studies.edge.shipper import lines_lost
 
 LINK_BY_JSON_KEY = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
+"""These are the steps of the cascade, called *links*, whose thresholds `edge.json` has."""
 
 
 def check_result(search: SearchResult, at_least: float | None) -> Outcome:
@@ -35,7 +37,7 @@ def _check_view(view: SearchResult, at_least: float | None) -> Outcome:
     if at_least is None:
         return "error" if view.inconclusive or view.doubted_harm else "passed"
 
-    is_harmless = view.is_harmless_up_to(at_least)
+    is_harmless = view.is_harmless_up_to(at_least)  # This is None if the runs cannot tell.
     if is_harmless is False:
         return "failure"
     return "passed" if is_harmless and not view.inconclusive else "error"
@@ -89,7 +91,7 @@ def _attempt_cases(search: SearchResult, at_least: float | None) -> Iterator[Jun
         outcome: Outcome = "passed"
         if any(harms) and must_be_harmless:
             outcome = "failure"
-        elif None in harms:
+        elif None in harms:  # The attempt has no clear result in at least one view.
             outcome = "skipped"
 
         name = f"{attempt.name} with {search.field}={value:g}"
@@ -113,7 +115,7 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
     }
 
     limit_view = search.views[-1]
-    has_limits = limit_view.by_limits
+    has_limits = limit_view.by_limits  # Without limits, the last view is that of lost nodes.
     if has_limits:
         arm["limit_edge"] = {
             "first": limit_view.first_broken_limits,

@@ -1,7 +1,9 @@
 """Writes the part of an edge search's answer that says which limit breaks first.
 
 A *limit* is an SLO in the experiment, such as a bound on the share of failed requests. Each run
-keeps or breaks it, or cannot tell.
+keeps or breaks it, or cannot tell. The *edge* lies between two values of the varied field:
+`search.survived`, up to which every limit was kept, and `search.first_harm`, at which one broke.
+Either is None if no run lies on that side.
 """
 
 from collections.abc import Iterable, Iterator
@@ -19,7 +21,7 @@ def limit_sentences(search: SearchResult) -> Iterator[str]:
 
     kept_values = [value for value, harmed in search.harm_outcomes() if not harmed]
     if search.survived is not None:
-        count = kept_values.count(search.survived)
+        count = kept_values.count(search.survived)  # No run with this value broke a limit.
         value = search.format_value(search.survived)
         yield f"With {value}, every limit was kept in {count} of {pluralize(count, 'run')}."
 
@@ -81,6 +83,7 @@ def _describe_limit(search: SearchResult, name: str, first_harm: float) -> str:
     value = search.format_value(first_harm)
     at_edge = f'With {value}, "{name}" was {status} in {count} ({measured})'
 
+    # If the limit did not break at the edge, add what is known about harsher values.
     broken_at = search.limit_broken_at(name)
     if broken_at == first_harm:
         return f"{at_edge}."

@@ -1,7 +1,8 @@
 """Renders `edge.html`, the page of an edge search.
 
-For each arm, the page has the answer, a dot for each run along the axis of the varied field, and a
-plot for each limit. This file computes the positions and labels, and `edge.html.j2` draws them.
+The page has a section for each *arm*, a variant of the experiment. A section has the answer, a dot
+for each run along the axis of the varied field, and a plot for each *limit* (an SLO). This file
+computes the positions and labels, and `edge.html.j2` draws them.
 """
 
 import math
@@ -23,6 +24,10 @@ from lab.studies.edge.result import (
 )
 
 AXIS_SECTIONS = 4
+"""The ticks divide the axis into this many equal parts."""
+
+DOT_WIDTH_PERCENT = 1
+LABEL_DIGITS = 3
 
 MARGIN_PERCENT = 4
 """The axis leaves this much of the width on each side, for values outside the range."""
@@ -53,6 +58,7 @@ def render_edge_page(
 
 
 def _arm_section(search: SearchResult) -> dict[str, Any]:
+    # The last view judges the runs by their limits, unless they have none.
     limit_view = search.views[-1]
     plotted_limits = limit_view.limit_names if limit_view.by_limits else []
     attempts = [
@@ -77,7 +83,7 @@ def _run_dots(search: SearchResult) -> list[dict[str, Any]]:
     dots: list[dict[str, Any]] = []
     for run in search.runs:
         x = _x_percent(search.axis, run.value)
-        lane = sum(abs(dot["x"] - x) < 1 for dot in dots)
+        lane = sum(abs(dot["x"] - x) < DOT_WIDTH_PERCENT for dot in dots)
         css_class, outcome = _classify_run(run, search.node_noun)
         label = f"run {run.number}, {search.field}={run.value:g}: {outcome}"
         dots.append({"x": x, "lane": lane, "kind": css_class, "label": label, "href": run.href})
@@ -125,7 +131,7 @@ def _axis_ticks(axis: SearchAxis) -> list[tuple[float, str]]:
 def _limit_plot(search: SearchResult, name: str) -> dict[str, Any]:
     """Lay out the figure that one limit measured in each run, together with the limit's bounds."""
     results = search.limit_results(name)
-    _, limit = results[0]
+    _, limit = results[0]  # Any run's result serves to describe the limit.
     judged = [(run, result) for run, result in results if result.status != "unknown"]
 
     bounds = set()
@@ -136,21 +142,28 @@ def _limit_plot(search: SearchResult, name: str) -> dict[str, Any]:
     top = max(figures)
     is_logarithmic = 0 < min(figures) < top / LOG_SCALE_FACTOR
     bottom = min(figures) if is_logarithmic else 0
-    scale = math.log if is_logarithmic else float
-    span = scale(top) - scale(bottom) or 1
-    # The template looks up the height of each figure, as a share of the plot's height.
-    heights = {figure: (scale(figure) - scale(bottom)) / span for figure in (bottom, *figures)}
+    heights = _heights(figures, bottom, top, is_logarithmic=is_logarithmic)
 
+    labels = {figure: format_value(figure, limit.series, LABEL_DIGITS) for figure in (bottom, top)}
     title = f"{limit.series} on a logarithmic scale" if is_logarithmic else limit.series
     return {
         "name": name,
         "is_first": name in search.first_broken_limits,
         "caption": f"{title}; allowed: {describe_bounds(limit)}",
         "height": heights,
-        "labels": {figure: format_value(figure, limit.series, 3) for figure in (bottom, top)},
+        "labels": labels,
         "bounds": {bound: format_value(bound, limit.series) for bound in sorted(bounds)},
         "dots": [(_x_percent(search.axis, run.value), run, result) for run, result in judged],
     }
+
+
+def _heights(
+    figures: set[float], bottom: float, top: float, *, is_logarithmic: bool
+) -> dict[float, float]:
+    """Return the height of `bottom` and of each figure, as a share of the plot's height."""
+    scale = math.log if is_logarithmic else float
+    span = scale(top) - scale(bottom) or 1  # A flat plot must not divide by zero.
+    return {figure: (scale(figure) - scale(bottom)) / span for figure in (bottom, *figures)}
 
 
 def _x_percent(axis: SearchAxis, value: float) -> float:

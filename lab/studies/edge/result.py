@@ -1,9 +1,11 @@
-"""Derives the thresholds of one arm of an edge search from its runs.
+"""Derives from the runs of an edge search the value of the varied field at which harm begins.
 
-A run is *harmful* if it lost nodes or, in a search for limits, if it broke a limit. A run whose
-verdict cannot tell does not *count*, and neither does an unfinished attempt. No threshold may
-depend on an attempt that does not count. Of two values, the *milder* one is nearer to the harmless
-end of the range.
+A run is *harmful* if it lost nodes or, in a search for *limits* (SLOs), if it broke a limit. Of two
+values, the *milder* one is nearer to the harmless end of the range. All values are positive.
+
+An *attempt* is any execution, and a `Trial` is one that was completed. An attempt does not *count*
+if it is unfinished, or if a *doubt*, such as a busy host, leaves its verdict unknown. No threshold
+may depend on such an attempt.
 """
 
 import math
@@ -27,7 +29,8 @@ from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
 
 BACKLOG_FIELD = "workload.backlog_s"
 
-# These are the numbers of the two links of the cascade whose thresholds are searched.
+# A *link* is a numbered step of the cascade, which *fires* in a run that shows it. The search looks
+# for the thresholds of these two.
 NODES_LOST_LINK = 3
 NO_RECOVERY_LINK = 10
 
@@ -92,12 +95,11 @@ class Threshold:
 
 @dataclass(frozen=True, slots=True)
 class SearchResult:
-    """Holds the runs of one arm, and answers questions about its edge.
+    """Holds the runs of one *arm*, a variant of the experiment, and derives its edge from them.
 
     Args:
         arm: the name of the arm; it is empty if there is only one.
-        field: the varied field.
-        axis: the range of its values.
+        field, axis: the varied field, and the range of its values.
         runs: all finished runs, in the order in which they ran.
         hints: the simulator's estimate of each link's threshold, by the number of the link.
         simulated: whether the runs themselves are simulated.
@@ -272,7 +274,7 @@ class SearchResult:
         return Threshold(estimate.found, edge, exceptions)
 
     def runs_saved(self) -> int | None:
-        """Return how many runs the simulator's hint saves in a search without noise, if any."""
+        """Return how many runs the hint saves in a search without noise; None without a hint."""
         if NODES_LOST_LINK not in self.hints or not self.outcomes(NODES_LOST_LINK):
             return None
 
@@ -280,7 +282,7 @@ class SearchResult:
         runs_with_hint = runs_needed(self.axis, edge, self.hints[NODES_LOST_LINK])
         return runs_needed(self.axis, edge) - runs_with_hint
 
-    # The single limits.
+    # Each limit on its own.
 
     @property
     def limit_names(self) -> list[str]:
@@ -328,6 +330,7 @@ class SearchResult:
         """Format a value of the varied field, with the unit at the end of the field's name."""
         if self.field == BACKLOG_FIELD:
             return long_duration(value)
+        # The other searches keep the wording of their released files, which lacks this unit.
         if self.by_limits and self.field.endswith("_ms"):
             return f"{value:g}{NBSP}ms"
         if self.field.endswith("_s") and not self.field.endswith("_per_s"):

@@ -1,9 +1,12 @@
 """Executes the runs of an edge search, in the simulator or on containers.
 
-Both worlds share one loop: each arm's `Bisection` names a value, a run tries it, and the results so
-far are published. Every run is stored under a name such as `03-rsyslog-120` (number, arm, value),
-so the same command continues an interrupted search, also with another range.
-A search on kind starts at the estimate of a simulated search, which is called the *hint*.
+An *arm* is a named list of settings, held in a `Variant`, and each arm is searched on its own. A
+*run* tries one value of the varied field. It may take several *attempts*, and once it is completed,
+a `Trial` holds its value and its verdict.
+
+Both worlds share `_continue_search`: each arm's `Bisection` names a value, a run tries it, and the
+results so far are published. Every run is stored under a name such as `03-rsyslog-120` (number,
+arm, value), so the same command continues an interrupted search, also with another range.
 """
 
 import json
@@ -17,7 +20,6 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import LabError
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
-from lab.experiments.locations import parse_location
 from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt
 from lab.runner.folder import EXPERIMENT_FILE
@@ -34,17 +36,27 @@ from lab.studies.edge.result import (
 )
 from lab.studies.edge.spec import SearchSpec, field_value
 from lab.studies.fix import extend_to_outlast
-from lab.studies.shared_caps import follows_first_run, must_keep_caps
+from lab.studies.shared_caps import (
+    FOLLOW_NO_RUN,
+    FOLLOW_SIZING_RUN,
+    RunsToFollow,
+    follows_first_run,
+    must_keep_caps,
+)
 from lab.studies.study import Study, completed_verdict, has_conclusive_run
-from lab.studies.sweep.plan import PlannedRun, Variant, location_of
+from lab.studies.sweep.plan import PlannedRun, Variant
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
 
+RUN_NAME_GLOB = "[0-9]*-*"
+
 HINTS_FOLDER = "simulated"
-"""This subfolder has the simulated runs that tell a search on kind where to start."""
+"""A search on kind starts at a *hint*: the result of a simulated search, which is stored here."""
 
 HintsByArm = Mapping[Variant, Mapping[int, float]]
+"""Each arm's hints, by the number of the step of the cascade (the *link*) that they predict."""
+
 PublishResults = Callable[[Sequence[SearchResult]], None]
 
 
@@ -66,11 +78,13 @@ def search_in_simulator(
     folder.mkdir(parents=True, exist_ok=True)
 
     stored = {}
-    for file in folder.glob("[0-9]*-*.json"):
-        if stored_run := in_simulator.read_simulated_run(file):
-            for setting in stored_run.settings:
-                if location_of(setting) == parse_location(spec.field):
-                    stored[file.stem] = Trial(float(setting.partition("=")[2]), stored_run.verdict)
+    for file in folder.glob(f"{RUN_NAME_GLOB}.json"):
+        stored_run = in_simulator.read_simulated_run(file)
+        if stored_run is None:
+            continue
+        stored_value = spec.varied_value(stored_run.settings)
+        if stored_value is not None:
+            stored[file.stem] = Trial(stored_value, stored_run.verdict)
 
     with console.step(f"Simulating {spec.plan.experiment}", in_simulator.TIMEOUT_S) as step:
 
@@ -83,7 +97,7 @@ def search_in_simulator(
                 console.text(Attempt(run.title, verdict).terminal_line())
             return Trial(value, verdict, number=run.round)
 
-        return _continue_search(spec, {}, stored, execute, publish)
+        return _continue_search(spec, hints={}, stored=stored, execute=execute, publish=publish)
 
 
 def search_on_containers(
@@ -116,9 +130,10 @@ def search_on_containers(
     hints = _simulate_hints(spec, study, console) if wants_hints else {}
 
     def execute(run: PlannedRun, value: float) -> Trial:
-        runner.prepare(most_harmful, spec.runs_max)
+        runner.prepare(most_harmful, spec.runs_max)  # Only the first call does anything.
         console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
-        # No other run has this value, so a run with a fix has no control and runs in full.
+
+        # No other run has this value to be compared with, so a run with a fix lasts in full.
         experiment = extend_to_outlast(spec.experiment(run.variant, run.round), other_runs=[])
         verdict = runner.run(run, experiment, _runs_to_take_caps_from(spec, study, experiment))
         return Trial(value, verdict, report_href(run.folder), run.round)
@@ -201,6 +216,7 @@ def _resume_bisection(
         on_kind=spec.plan.is_on_kind,
         by_limits=spec.by_limits,
     )
+    # Only the simulator also searches for the value from which the platform does not recover.
     links = [NODES_LOST_LINK, NO_RECOVERY_LINK] if spec.plan.is_simulated else [NODES_LOST_LINK]
     bisection = Bisection(spec, links, result)
 
@@ -211,7 +227,7 @@ def _resume_bisection(
 
 
 def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> HintsByArm:
-    """Return the simulator's estimate of each threshold, for the arms that it supports."""
+    """Search each arm in the simulator, and return the hints of the arms that it supports."""
     folder = study.folder / HINTS_FOLDER
     hints = {}
     for index, arm in enumerate(spec.arms):
@@ -227,33 +243,37 @@ def _simulate_hints(spec: SearchSpec, study: Study, console: LabConsole) -> Hint
     return hints
 
 
-def _runs_to_take_caps_from(
-    spec: SearchSpec, study: Study, experiment: Experiment
-) -> list[Path] | None:
-    """Return the runs whose CPU caps this experiment keeps, or None if it sizes its own nodes."""
-    harmless = spec.experiments_at(spec.axis.harmless)[0]
-    harmful = spec.experiments_at(spec.axis.harmful)[0]
+def _runs_to_take_caps_from(spec: SearchSpec, study: Study, experiment: Experiment) -> RunsToFollow:
+    """Choose where a run gets its *caps*, the CPU limits of its nodes.
 
-    # If the search varies the load, none of its runs has the unchanged load. The empty list makes
-    # the runner size the nodes in a separate run.
-    if must_keep_caps(harmless, harmful):
-        return []
+    Caps are sized from the nodes' load at rest. Caps that were sized for a changed load would
+    cancel that change, so a run with such a load must take them from a run with the usual load.
+    """
+    first_arm_harmless = spec.experiments_at(spec.axis.harmless)[0]
+    first_arm_harmful = spec.experiments_at(spec.axis.harmful)[0]
+
+    search_varies_load = must_keep_caps(first_arm_harmless, first_arm_harmful)
+    if search_varies_load:
+        return FOLLOW_SIZING_RUN  # No run of the search has the usual load.
 
     earlier_runs = _conclusive_runs_of_first_arm(spec, study)
-    if must_keep_caps(harmful, experiment):
-        return earlier_runs
+    arm_changes_load = must_keep_caps(first_arm_harmful, experiment)
+    if arm_changes_load:
+        return earlier_runs or FOLLOW_SIZING_RUN
 
-    # Unless the search varies the nodes' shape, only its first run sizes them, because a new sizing
-    # can also change the number of pods.
-    has_same_nodes = follows_first_run(harmless, harmful) and follows_first_run(harmful, experiment)
-    return earlier_runs if earlier_runs and has_same_nodes else None
+    # Equal nodes are sized only once, because a new sizing can also change the number of pods.
+    search_keeps_nodes = follows_first_run(first_arm_harmless, first_arm_harmful)
+    arm_keeps_nodes = follows_first_run(first_arm_harmful, experiment)
+    if earlier_runs and search_keeps_nodes and arm_keeps_nodes:
+        return earlier_runs
+    return FOLLOW_NO_RUN
 
 
 def _conclusive_runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
     """Return the folders of the first arm's conclusive runs, newest first."""
     folders = [
         folder
-        for folder in filter(has_conclusive_run, study.folder.glob("[0-9]*-*"))
+        for folder in filter(has_conclusive_run, study.folder.glob(RUN_NAME_GLOB))
         if _is_run_of(spec, spec.arms[0], folder.name, _stored_value(folder, spec.field))
     ]
     return sorted(folders, key=lambda folder: _run_number(folder.name), reverse=True)
@@ -261,7 +281,7 @@ def _conclusive_runs_of_first_arm(spec: SearchSpec, study: Study) -> list[Path]:
 
 def _read_completed_runs(spec: SearchSpec, study: Study) -> dict[str, Trial]:
     trials = {}
-    for folder in sorted(study.folder.glob("[0-9]*-*")):
+    for folder in sorted(study.folder.glob(RUN_NAME_GLOB)):
         if verdict := completed_verdict(folder):
             value = _stored_value(folder, spec.field)
             trials[folder.name] = Trial(value, verdict, report_href(folder.name))
@@ -282,8 +302,9 @@ def _read_unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> l
     value_by_run = {}
     for file in sorted(study.folder.glob(f"*/{EXPERIMENT_FILE}")):
         name = run_name(file.parent)
+        is_run_of_search = name[0].isdigit()  # The run that only sizes the nodes has no number.
         # The file is empty if the run was killed as it began.
-        if name[0].isdigit() and file.stat().st_size > 0:
+        if is_run_of_search and file.stat().st_size > 0:
             value_by_run[name] = _stored_value(file.parent, spec.field)
 
     unfinished = []
@@ -297,11 +318,12 @@ def _read_unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> l
 
 
 def _run_number(name: str) -> int:
+    """Return 3 for `03-rsyslog-120`."""
     return int(name.partition("-")[0])
 
 
 def _is_run_of(spec: SearchSpec, arm: Variant, name: str, value: float) -> bool:
-    """Return whether the arm would have stored a run with this value under this name."""
+    """Return whether a stored run is the arm's, by building the name that the arm would give it."""
     return spec.planned_run(arm, _run_number(name), value).folder == name
 
 

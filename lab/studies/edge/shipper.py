@@ -1,7 +1,8 @@
 """Adapts an edge search to a team's own log shipper, for `lab edge --shipper`.
 
 Such a search varies the backlog: the minutes of logs that wait when Kafka returns. This file turns
-the shipper into settings of the experiment, and adds to the answer how many lines it had lost.
+the shipper into settings of the experiment. It also adds to the answer how many lines the shipper
+had lost at the *edge*, the backlog from which nodes are lost.
 """
 
 import json
@@ -18,9 +19,10 @@ SHIPPER_SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
 
 
 def shipper_settings(shipper: str | None, values: Sequence[str], version: str) -> list[str]:
-    """Return the `FIELD=VALUE` settings that make an experiment run this shipper.
+    """Return the `FIELD=VALUE` settings that make an experiment run this shipper, if one is given.
 
     `shipper` is the name of a stock shipper, or the path of a chart, manifests or a config file.
+    `values` and `version` are those of a Helm chart.
 
     Raises:
         Refused: values or a version are given without a chart.
@@ -47,6 +49,7 @@ def lines_lost(run: Trial) -> int | None:
     if not run.verdict.shippers:
         return None
     shipper = run.verdict.shippers[0]
+    # A stuck shipper has stopped delivering, so the lines that it still holds also count as lost.
     return shipper.missing_by_shipper if shipper.stuck else shipper.lost - shipper.evicted
 
 
@@ -71,7 +74,7 @@ def shipper_sentences(search: SearchResult) -> Iterator[str]:
 
 
 def _latest_measured_runs_at_edge(search: SearchResult) -> list[Trial]:
-    """Return one run for each side of the edge, if a run that counts measured a shipper there."""
+    """Return the latest conclusive run that measured a shipper, for each side of the edge."""
     latest_by_value = {}
     for run in search.runs:
         if run.link_fired(NODES_LOST_LINK) is not None and run.verdict.shippers:

@@ -1,10 +1,12 @@
 """Parses and checks the arguments of an edge search, and builds the experiment of each run.
 
-The user gives one range, such as `--vary outage_s=30s..5m`, whose harmless end comes first. Each
-*arm* (`--arm`, `--fix`) is searched on its own within that range.
+The user gives one range, such as `--vary outage_s=30s..5m`, whose harmless end comes first. The
+search finds where nodes are lost, or where a *limit* (an SLO) breaks. An *arm* (`--arm`, `--fix`)
+is a named list of settings, held in a `Variant`. Each arm is searched on its own.
 """
 
 import math
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import Any, Self
 
@@ -16,7 +18,14 @@ from lab.experiments.time_lapse import find_kafka_outage, shortest_pause_s
 from lab.studies.edge.estimate import RUNS_MAX, SearchAxis
 from lab.studies.edge.result import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
-from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, location_of, parse_variants
+from lab.studies.sweep.plan import (
+    PlannedRun,
+    StudyPlan,
+    Variant,
+    location_of,
+    parse_variants,
+    value_of,
+)
 
 LIMIT_RUNS_MAX = 7
 """A search for a broken limit has this many runs; with runs of 200 s it ends within 25 minutes."""
@@ -67,6 +76,7 @@ class SearchSpec:
             cause = f"an arm also sets {field}"
             raise Refused(f"use --vary {varied}", cause, "give each field once")
 
+        # The remaining fields depend on the experiments, which the incomplete spec can load.
         experiments = spec.experiments_at(axis.harmless) + spec.experiments_at(axis.harmful)
         spec = replace(
             spec,
@@ -116,6 +126,13 @@ class SearchSpec:
             name = f"{arm.title}, {name}"
         return PlannedRun(number, variant, name)
 
+    def varied_value(self, settings: Sequence[str]) -> float | None:
+        """Return the value that a run's settings give to the varied field, if they set it."""
+        for setting in reversed(settings):  # The last setting of a field applies.
+            if location_of(setting) == parse_location(self.field):
+                return float(value_of(setting))
+        return None
+
     def experiment(self, variant: Variant, number: int = 1) -> Experiment:
         """Return a variant's experiment for the run with this number. Each run has its own seed."""
         experiment = self.loader.load(variant.settings)
@@ -140,8 +157,8 @@ class SearchSpec:
     def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
         """Return the setting that makes Kafka's pause fit a varied backlog, if one is needed.
 
-        The pods write the logs of `backlog_s` during a shorter pause, so that pause must be long
-        enough for them. A pause that the user has chosen stays.
+        To save time, the pods write the logs of an outage of `backlog_s` during a shorter pause.
+        That pause must be long enough for them. A pause that the user has chosen stays.
         """
         if self.field != BACKLOG_FIELD:
             return []
@@ -150,6 +167,7 @@ class SearchSpec:
         outage = find_kafka_outage(experiment.faults)
         if "outage_s" in experiment.user_set or outage is None:
             return []
+        # `outage_s` moves the end of the pause only if the pause ends with the outage phase.
         if outage.heal_at_s != experiment.outage_s:
             return []
 
@@ -179,7 +197,7 @@ def _parse_range(varied: str) -> tuple[str, SearchAxis]:
     field, _, span = varied.partition("=")
     ends = [_parse_positive_number(text, field) for text in span.split("..")]
 
-    if len(ends) == 2 and "..." not in span:
+    if len(ends) == 2 and "..." not in span:  # "1...5" would be read as 1 to 0.5.
         harmless, harmful = ends
         if harmless is not None and harmful is not None and harmless != harmful:
             return field, SearchAxis(harmless, harmful)

@@ -1,7 +1,9 @@
 """Simulates the runs of a sweep on all cores or on a Dask cluster.
 
-Each attempt is stored as a small file with its verdict and the digest of its history, such as
-`01-rsyslog.json`. `lab run --world sim` with the same settings and seed creates the complete run.
+A sweep has one *run* for each variant of the experiment in each round. A run whose verdict is
+unknown gets another *attempt*, with a new seed. Each attempt is stored as a small file with its
+verdict and the digest of its history, such as `01-rsyslog.json`. `lab run --world sim` with the
+same settings and seed creates the complete run.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -64,6 +66,7 @@ def run_sweep(
     if scheduler is None and any(_experiment_for_next_attempt(study, run) for run in runs):
         ensure_compiled(console)
 
+    # Each batch includes the rounds of the batch before it, whose runs are not simulated again.
     failures: Failures = {}
     last_round = min(FIRST_BATCH_ROUNDS, rounds) if stop_early else rounds
     try:
@@ -147,7 +150,7 @@ def _simulate_missing(
 
 
 def _experiment_for_next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
-    """Return the experiment with the seed of the run's next attempt, or None if there is none."""
+    """Return the experiment with the seed of the next attempt, or None if the run needs no more."""
     seed = _first_seed(study, run)
     if latest := read_simulated_run(_latest_attempt_file(study.folder, run)):
         last_allowed_seed = seed + (RUN_ATTEMPTS_MAX - 1) * RETRY_SEED_OFFSET
@@ -215,7 +218,8 @@ def _read_attempts(study: Study, run: PlannedRun, failures: Failures) -> list[At
         }
         result_by_seed[latest.seed] = latest
 
-        sizing = {"steady_end_s": RunPlan(study.experiments[run.variant]).outage}
+        outage_begin_s = RunPlan(study.experiments[run.variant]).outage
+        sizing = {"steady_end_s": outage_begin_s}
         for seed, result in result_by_seed.items():
             verdict = result.verdict if result else None
             source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
@@ -225,7 +229,8 @@ def _read_attempts(study: Study, run: PlannedRun, failures: Failures) -> list[At
     if run in failures:
         name = f"round {run.round}"
         source = {"seed": "", "history_sha256": ""}
-        failed = Attempt(name, None, round=run.round, problem=failures[run], simulation=source)
+        problem = failures[run]
+        failed = Attempt(name, verdict=None, round=run.round, problem=problem, simulation=source)
         attempts.append(failed)
     return attempts
 
@@ -242,7 +247,6 @@ def _stored_attempts(
 
 
 def _count_unknown_runs(attempts: AttemptsByVariant) -> int:
-    """Count the runs whose latest attempt is unknown."""
     unknown = 0
     for variant_attempts in attempts.values():
         latest_by_round = {attempt.round: attempt for attempt in variant_attempts}

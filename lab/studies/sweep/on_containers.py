@@ -1,12 +1,14 @@
 """Runs a sweep on containers, one run after another.
 
-Finished runs are kept, and the results are written after each attempt. To make the variants of a
-round comparable, a run can take its nodes' CPU caps from another (see `lab.studies.shared_caps`).
+A *round* runs each variant of the experiment once, and a run whose result is unknown gets further
+*attempts*. Finished runs are kept, and the results are written after each attempt.
+
+A node's *cap* is its CPU limit, which is a *multiple* of its use at rest. To be comparable with the
+first variant, a run can *follow* it: it takes its caps, or only their multiple (`shared_caps.py`).
 """
 
 from collections.abc import Sequence
 from dataclasses import replace
-from pathlib import Path
 
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Aborted, LabError, NotHealed, Refused
@@ -20,7 +22,13 @@ from lab.studies.attempts import read_attempts
 from lab.studies.containers import ContainerRunner
 from lab.studies.duration import describe_minutes
 from lab.studies.fix import extend_to_outlast
-from lab.studies.shared_caps import follows_first_run, must_keep_caps, varies_backlog
+from lab.studies.shared_caps import (
+    FOLLOW_NO_RUN,
+    RunsToFollow,
+    follows_first_run,
+    must_keep_caps,
+    varies_backlog,
+)
 from lab.studies.study import Study, completed_verdict, has_conclusive_run
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, alternating_runs
 from lab.studies.sweep.results import describe_early_stop, print_results, write_results
@@ -138,7 +146,7 @@ def _experiment_of(run: PlannedRun, study: Study) -> Experiment:
     """Return the run's experiment, such that it does not stop earlier than its controls did."""
     experiment = study.experiments[run.variant]
 
-    # A variant's control is the first arm with the same values of the varied fields.
+    # A run's *control* has the settings of the first variant, but the run's values of `--vary`.
     control = replace(study.first_variant, varied=run.variant.varied)
     if run.variant == control:
         return experiment
@@ -146,21 +154,21 @@ def _experiment_of(run: PlannedRun, study: Study) -> Experiment:
     return extend_to_outlast(experiment, filter(has_conclusive_run, control_runs))
 
 
-def _runs_to_take_caps_from(run: PlannedRun, study: Study) -> list[Path] | None:
-    """Return the runs that this run can follow, best first, or None if it sizes its own nodes.
+def _runs_to_take_caps_from(run: PlannedRun, study: Study) -> RunsToFollow:
+    """Return the runs that this run can follow, best first.
 
-    The runs of a round have equal caps or an equal multiple. The first variant sets them when it
-    opens a round, and they also apply to the next round, which it closes.
+    The first variant runs first in an odd round, and last in an even round. So it sizes the nodes
+    in each odd round, and the other runs of that round and of the next one follow it.
     """
     first = study.first_variant
     followers = _followers_of_first(study)
     if not followers or run.variant not in (first, *followers):
-        return None
+        return FOLLOW_NO_RUN
 
     with_equal_caps = [variant for variant in followers if _has_caps_of_first(variant, study)]
     same_round = [study.folder_of(variant, run.round) for variant in (first, *with_equal_caps)]
     if run.variant == first and not any(map(has_conclusive_run, same_round)):
-        return None
+        return FOLLOW_NO_RUN
 
     earlier_rounds = [study.folder_of(first, number) for number in range(run.round - 1, 0, -1)]
     return same_round + earlier_rounds

@@ -85,7 +85,7 @@ class Variant:
     @property
     def values(self) -> tuple[str, ...]:
         """Return the variant's cells in a table, such as `("new key", "40")`."""
-        values = tuple(setting.partition("=")[2] for setting in self.varied)
+        values = tuple(map(value_of, self.varied))
         return (self.arm, *values) if self.arm else values
 
     @property
@@ -134,13 +134,18 @@ def field_of(setting: str) -> str:
     return setting.partition("=")[0]
 
 
+def value_of(setting: str) -> str:
+    """Return the `VALUE` of `FIELD=VALUE`."""
+    return setting.partition("=")[2]
+
+
 def location_of(setting: str) -> Location:
     """Return the field of `FIELD=VALUE` in a form that is equal for all its spellings."""
     return parse_location(field_of(setting))
 
 
 def as_arm_name(text: str) -> str:
-    """Replace the two characters that the name of an arm cannot contain."""
+    """Replace the two characters that would end the name in `NAME: FIELD=VALUE`."""
     return text.replace(":", "-").replace("=", "-")
 
 
@@ -166,15 +171,14 @@ def alternating_runs(variants: Sequence[Variant], rounds: int, seed: int) -> Ite
 def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Variant]:
     """Return every combination of arms and field values, in the given order.
 
-    Without arms and varied fields, the result is one variant that changes nothing.
-
-    The arguments have the forms of `StudyPlan`. The settings of an arm are quoted as in a shell,
-    and a name alone means the unchanged experiment.
+    For example, `["seed=1,2"]` and `["old", "new: workload.pods=40"]` give four variants. An arm's
+    settings are quoted as in a shell, and a name alone means the unchanged experiment. Without arms
+    and varied fields, the result is one variant that changes nothing.
 
     Raises:
         Refused: the syntax is wrong, a field is given twice, or two variants would share a folder.
     """
-    parsed_arms = [_parse_arm(text) for text in arms] or [Variant(())]
+    parsed_arms = [_parse_arm(text) for text in arms] or [Variant(varied=())]
     used_fields = {location_of(setting) for arm in parsed_arms for setting in arm.settings}
 
     settings_per_field = []
@@ -217,7 +221,7 @@ def _parse_arm(text: str) -> Variant:
         if not re.match("[^=]+=", setting):
             cause = f"{setting!r} is not FIELD=VALUE; a value that contains a space needs quotes"
             raise Refused(tried, cause, example)
-    return Variant((), name.strip(), tuple(settings))
+    return Variant(varied=(), arm=name.strip(), changes=tuple(settings))
 
 
 def _refuse_shared_folders(variants: Sequence[Variant]) -> None:

@@ -53,6 +53,7 @@ def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole
         f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}"
     )
     conclusion = Conclusion.from_attempts(attempts)
+    # More runs help only if variants were compared with the first one, and that is still open.
     if conclusion.against_first and not conclusion.is_decided:
         console.text(
             "Next: run the same command with a higher --repeat. It keeps the finished runs."
