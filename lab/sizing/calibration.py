@@ -1,8 +1,8 @@
 """Stores the calibration of this machine in the lab's cache.
 
-A *calibration* is the CPU time that the lab's sidecar needs to ship one log line, together with the
-nodes' use during that measurement. The first run measures it, and later runs reuse it to plan their
-backlog for as long as it fits.
+A *calibration* is the CPU time that the lab's log shipper, a sidecar, needs for one line, together
+with the nodes' CPU use during that measurement. The first run measures it. Later runs reuse it for
+as long as it fits, to plan how many lines an outage must leave waiting (the *backlog*).
 """
 
 from pydantic import BaseModel, PositiveFloat, ValidationError
@@ -19,7 +19,7 @@ CACHE_FILE = "sizing.json"
 
 
 class Calibration(BaseModel, frozen=True):
-    """Holds what was measured on one machine under the load of `cascade`.
+    """Holds what was measured on one machine under the load of the experiment `cascade`.
 
     Args:
         machine: identifies the machine.

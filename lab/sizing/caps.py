@@ -1,8 +1,9 @@
 """Computes the nodes' CPU caps from their use, within the cores of the machine.
 
-An *app node* runs the workload's pods, and its cap is a multiple of its steady use. The *core node*
-runs Kafka, Consul's servers, Vault and the balancer. In a flood, all app nodes reach their caps at
-once, so the machine must have the cores for all of them.
+A *cap* is the most CPU that a node may use, and its *multiple* is the cap divided by the node's
+steady use. An *app node* runs the workload's pods. The *core node*, which is not named after CPU
+cores, runs Kafka, Consul's servers, Vault and the balancer. In the *flood* of logs after an outage,
+all app nodes reach their caps at once, so the machine must have the cores for all of them.
 """
 
 import contextlib
@@ -40,6 +41,9 @@ EXCESS_SHARE_MAX = 0.2
 """As a last resort, the nodes may exceed their budget by this share, because they are rarely all
 full at once."""
 
+_COMPARED_DECIMALS = 6
+"""Figures are rounded before a comparison, so that a floating-point error does not decide it."""
+
 
 class DoesNotFit(Refused):
     """The machine has too few cores for the caps."""
@@ -52,7 +56,7 @@ class SizingMissed(Aborted):
 def cores_for_caps(experiment: Experiment, host_cores: int) -> float:
     """Return the cores that are left for the caps of the app nodes and the core node."""
     cores = host_cores - RESERVED_CORES
-    if experiment.neighbour.pods:
+    if experiment.neighbour.pods:  # The neighbour is a second cluster with a cap of its own.
         cores -= experiment.neighbour.cap_cores + FURTHER_CONTROL_PLANE_CORES
 
     further_clusters = experiment.clusters.count - 1
@@ -82,12 +86,13 @@ class CpuBudget:
     def needed_cores(self, use: CpuUse, multiple: float) -> float:
         """Return the cores that the nodes use in a flood, in which each app node is at its cap."""
         app_cores = self.app_nodes * multiple * use.app_cores
-        return round(app_cores + CORE_FLOOD_MULTIPLE * use.core_cores, 6)
+        return round(app_cores + CORE_FLOOD_MULTIPLE * use.core_cores, _COMPARED_DECIMALS)
 
     def fits(self, use: CpuUse, multiple: float, excess_share: float = 0.0) -> bool:
         """Return whether all nodes can get their CPU at once, also those that share a core."""
         tolerance = 1 + excess_share
-        fits_machine = self.needed_cores(use, multiple) <= round(tolerance * self.cores, 6)
+        allowed_cores = round(tolerance * self.cores, _COMPARED_DECIMALS)
+        fits_machine = self.needed_cores(use, multiple) <= allowed_cores
         fits_one_core = self._needed_of_one_core(use, multiple) <= tolerance
         return fits_machine and fits_one_core
 
@@ -106,7 +111,7 @@ class CpuBudget:
         raise self._refusal(use, lowest)
 
     def _needed_of_one_core(self, use: CpuUse, multiple: float) -> float:
-        return round(self.nodes_per_core * multiple * use.app_cores, 6)
+        return round(self.nodes_per_core * multiple * use.app_cores, _COMPARED_DECIMALS)
 
     def _refusal(self, use: CpuUse, multiple: float) -> DoesNotFit:
         # Round up to hundredths, because rounding down could show a need equal to the budget.
@@ -139,8 +144,8 @@ class CpuBudget:
 
 def _tenths_down(highest: float, lowest: float) -> list[float]:
     """Return the whole tenths between two numbers, such as [2.2, 2.1, 2.0] for 2.25 and 2."""
-    highest_tenths = math.floor(round(10 * highest, 6))
-    lowest_tenths = math.ceil(round(10 * lowest, 6))
+    highest_tenths = math.floor(round(10 * highest, _COMPARED_DECIMALS))
+    lowest_tenths = math.ceil(round(10 * lowest, _COMPARED_DECIMALS))
     return [tenths / 10 for tenths in range(highest_tenths, lowest_tenths - 1, -1)]
 
 
@@ -155,10 +160,10 @@ def plan_caps(
 
     Args:
         use: the nodes' steady use.
-        multiple: the cap of an app node, as a multiple of its use.
+        multiple: the multiple of an app node.
         budget: the cores for the nodes.
         core_cores_min: the lowest cap of the core node.
-        core_multiple: the core node's cap as a multiple of its use, as far as the budget allows.
+        core_multiple: the multiple of the core node, as far as the budget allows.
     """
     app_cap_cores = round(multiple * use.app_cores, 4)
 
@@ -170,7 +175,10 @@ def plan_caps(
 
 
 def plan_consul_cap(use: CpuUse, multiple: float, core_cap_cores: float) -> float:
-    """Return the cap of each Consul server at this multiple of their mean use, or 0 for no cap."""
+    """Return the cap of each Consul server at this multiple of their mean use.
+
+    The result is 0, which means no cap, if `multiple` is 0 or the servers were not measured.
+    """
     if not multiple or not use.consul_cores:
         return 0.0
 

@@ -1,5 +1,8 @@
 """Sets the planned CPU caps on the running nodes, and checks that the kernel has them.
 
+A *cap* is a cgroup's CPU quota in cores, and 0 means no cap. The *app nodes* run the workload, and
+the *core node* runs Kafka and Consul's servers.
+
 Docker or systemd can change a node's cgroup at any time. A run would then test other nodes than its
 experiment describes, so the lab reads the caps back, and aborts the run if they differ.
 """
@@ -75,7 +78,7 @@ def require_any_caps(cluster: ManagedCluster) -> None:
             node for node in cluster.app_nodes if not cluster.nodes.cpu_settings(node).cap_cores
         ]
     except Unavailable:
-        return  # The next check asks again.
+        return  # This check is repeated throughout the run, so one missing answer does no harm.
 
     if uncapped:
         raise Aborted(

@@ -1,8 +1,11 @@
 """Decides which fields of an experiment the lab may adapt to a machine, and changes them.
 
 A *correction* is a new value for one field, such as a larger backlog on a machine that ships lines
-faster. Corrections are computed for `cascade`, the *reference*. Another experiment gets only those
-that cannot cancel what it tests.
+faster. Corrections are computed for the experiment `cascade`, the *reference*. Another experiment
+gets only those that cannot cancel what it tests.
+
+In a *time-lapse*, Kafka pauses only for `outage_s`, while the pods write the logs of a much longer
+outage, the *backlog*. A *multiple* is a CPU cap divided by the CPU use at rest.
 """
 
 import functools
@@ -57,7 +60,10 @@ class Corrections:
         return Corrections({path: self.values[path] for path in changing})
 
     def kept_by_user(self, experiment: Experiment) -> list[str]:
-        """Return the fields of the load and the shape that only a `--set` keeps uncorrected."""
+        """Return the fields that the user has set to another value than their correction.
+
+        The user's value stays. The two fields of the time-lapse are never listed.
+        """
         paths = experiment.user_set.intersection(self.values) - _TIME_LAPSE_FIELDS
         return sorted(path for path in paths if self.values[path] != read_field(experiment, path))
 
@@ -111,7 +117,7 @@ def reference_experiment() -> Experiment:
 
 
 def needs_calibration(experiment: Experiment) -> bool:
-    """Return whether a calibration could change the experiment."""
+    """Return whether measuring this machine's cost of a log line could change the experiment."""
     has_many_pods = experiment.workload.pods > reference_experiment().workload.pods
     if has_many_pods and may_correct(experiment, PODS):
         return True
@@ -121,7 +127,7 @@ def needs_calibration(experiment: Experiment) -> bool:
 def can_calibrate(experiment: Experiment) -> bool:
     """Return whether the experiment's nodes run the same load as those of `cascade`.
 
-    Only then can its warm-up measure the cost of a line.
+    Only then can a run of the experiment measure the cost of a log line.
     """
     for name in ("components", "consul", "kafka", "neighbour", "clusters"):
         if getattr(experiment, name) != getattr(reference_experiment(), name):
@@ -131,21 +137,24 @@ def can_calibrate(experiment: Experiment) -> bool:
 
 def may_correct(experiment: Experiment, path: str) -> bool:
     """Return whether the lab may change this field of the experiment."""
+    # Corrections are computed for nodes that have a CPU cap and are each pinned to one core. The
+    # user can turn all corrections off with `shape.adapt`.
     shape = experiment.shape
-    if not (shape.capped and shape.pinned and shape.adapt):
+    has_nodes_like_reference = shape.capped and shape.pinned
+    if not has_nodes_like_reference or not shape.adapt:
         return False
 
-    # The lab leaves alone what the user tests: a value from `--set`, and a time-lapse or a shape
-    # that differs from that of `cascade`.
+    # The lab leaves alone what the user tests: a value from `--set`, and a time-lapse or a
+    # multiple that differs from that of `cascade`.
     if path in experiment.user_set:
         return False
     if path in _TIME_LAPSE_FIELDS:
-        is_overridden = not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set)
-        return not is_overridden and _has_same_time_lapse(experiment, reference_experiment())
+        user_set_either = not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set)
+        return not user_set_either and _has_same_time_lapse(experiment, reference_experiment())
     if path.startswith("shape."):
         return read_field(experiment, path) == read_field(reference_experiment(), path)
 
-    # The remaining fields, requests and blocking queries, only change together with the pods.
+    # `PODS`, `REQUESTS` and `WATCHES` remain, which only change together.
     churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)
     return PODS not in experiment.user_set and not churns_pods
 
@@ -160,7 +169,7 @@ def _has_same_time_lapse(experiment: Experiment, other: Experiment) -> bool:
     lapse = experiment.time_lapse
     other_lapse = other.time_lapse
     if lapse is None or other_lapse is None:
-        return lapse is other_lapse
+        return lapse is None and other_lapse is None
 
     return (
         lapse.begin_s == other_lapse.begin_s

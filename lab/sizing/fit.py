@@ -1,8 +1,11 @@
 """Derives from a calibration the values that fit an experiment to this machine.
 
-The functions return new values by field, such as `{"workload.pods": 20}`, and
-`lab.sizing.corrections` decides which of those an experiment gets. Nothing is measured here, so the
-same calibration always gives the same values.
+A *calibration* has the CPU time for shipping one log line, and the nodes' CPU use under the
+experiment `cascade`. The *app nodes* run the workload and the *core node* runs Kafka and Consul.
+Each has a CPU limit, its *cap*, which is a *multiple* of its use.
+
+The functions measure nothing. They return new values by field, such as `{"workload.pods": 20}`, and
+`lab.sizing.corrections` decides which of those an experiment gets.
 """
 
 from lab.experiments.experiment import Experiment
@@ -66,6 +69,7 @@ def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) 
     if pods == workload.pods or not may_correct(experiment, PODS):
         return {}
 
+    # `watches` is the number of blocking queries, which Consul answers when a service changes.
     if workload.own_services:
         # One pod's change must wake as many blocking queries as before.
         watches = workload.watches * (pods / workload.pods)
@@ -87,7 +91,7 @@ def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) ->
 
     pods = experiment.workload.pods
     while not _caps_fit(experiment, pods, use, host_cores):
-        next_lower_pods = (pods - 1) // nodes * nodes
+        next_lower_pods = (pods - 1) // nodes * nodes  # Each node gets equally many.
         if next_lower_pods < fewest_pods:
             break
         pods = next_lower_pods
@@ -105,7 +109,8 @@ def _caps_fit(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -
     core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
 
     cap_cores = experiment.shape.cap_multiple * app_cores
-    if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
+    overfills_one_core = nodes_per_core(nodes, pods, host_cores) * cap_cores > 1
+    if overfills_one_core:
         return False
     return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
 

@@ -1,9 +1,11 @@
 """Plans the backlog, so that the flood lasts `FLOOD_S` on any machine.
 
-The *flood* begins when Kafka returns, and lasts until the sidecars have shipped their backlog. They
-ship with the CPU that the caps leave them, at the cost of a line that the calibration has measured.
-Each function whose name begins with "values_for" returns two corrections, for example
-`{"workload.backlog_s": 900, "outage_s": 60}`.
+The *backlog* is the logs that pile up while Kafka is paused, given in seconds of usual logging. The
+*flood* lasts from Kafka's return until the sidecars have shipped them. The sidecars need
+`line_cpu_s` for each line, and get the CPU that is left below their node's limit, its *cap*.
+
+Each "values_for" function returns the backlog and a pause that is long enough to write it, for
+example `{"workload.backlog_s": 900, "outage_s": 60}`.
 """
 
 from lab.experiments.experiment import Experiment
@@ -32,7 +34,7 @@ def values_for_caps(
     requested: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
 ) -> dict[str, float]:
     """Return the backlog for the final caps of a run."""
-    # A multiple that the user chose must not change the backlog, which would cancel its effect.
+    # If the user asked for larger or smaller caps, the backlog must not follow and cancel that.
     requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
     return values_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
 
@@ -40,7 +42,7 @@ def values_for_caps(
 def values_for_same_flood(
     earlier: Corrections, cap_factor: float, slowdown: float
 ) -> dict[str, float]:
-    """Return the backlog whose flood lasts as long as that of an earlier run at the same multiple.
+    """Return the backlog whose flood lasts as long as that of an earlier run.
 
     Args:
         earlier: the corrections of that run. Without a backlog in them, the result is empty.
@@ -55,7 +57,7 @@ def values_for_same_flood(
 def planned_length_s(
     experiment: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
 ) -> float | None:
-    """Return how long the flood should last, or None without a time-lapse or CPU to ship it."""
+    """Return how long the flood should last, or None without a backlog or CPU to ship it."""
     lines_per_s = _shipped_lines_per_s(caps.app_cap_cores, use, line_cpu_s)
     if experiment.time_lapse is None or lines_per_s <= 0:
         return None
@@ -69,9 +71,10 @@ def _shipped_lines_per_s(cap_cores: float, use: CpuUse, line_cpu_s: float) -> fl
 
 
 def _values_for_backlog(backlog_s: float) -> dict[str, float]:
-    """Round a backlog to 10 s, keep it within bounds, and add a pause long enough to write it."""
+    """Round a backlog to 10 s, keep it within bounds, and add the pause."""
     usual_pause_s = reference_experiment().outage_s
-    backlog_s = max(2 * usual_pause_s, round(backlog_s, -1))
+    backlog_s_min = 2 * usual_pause_s
+    backlog_s = max(backlog_s_min, round(backlog_s, -1))
     backlog_s = min(BACKLOG_S_MAX, backlog_s)
 
     pause_s = max(usual_pause_s, shortest_pause_s(backlog_s))

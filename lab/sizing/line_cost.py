@@ -1,4 +1,4 @@
-"""Measures the CPU time that the lab's sidecar needs to ship one line of a backlog.
+"""Measures the CPU time that the lab's sidecar needs to ship one waiting log line to Kafka.
 
 While Kafka is up, the pods write a short *burst* of extra lines. The sidecars count their CPU time
 and their shipped lines, and those counters are read before and after the burst. The steady load
@@ -21,13 +21,13 @@ LINES_PER_POD_MIN = 1000
 cost from the steady load."""
 
 WRITING_S = 8.0
-"""Locust gets this long to write the burst (loadtests/backlog.py)."""
+"""Locust, the load generator, gets this long to cause the burst (loadtests/backlog.py)."""
 LOCUST_START_S = 4.0
 """Locust needs up to this long before it begins."""
 SHIPPING_S_MAX = 60
 """The sidecars get this long to ship the burst. After that, only the shipped part counts."""
 WAITING_BYTES_PER_POD_MAX = 25_000
-"""The burst is shipped when only two seconds of a pod's steady lines are waiting."""
+"""The burst counts as shipped at this level, which is two seconds of a pod's steady logging."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +63,9 @@ class Burst:
 def measure_burst(
     cluster: PlatformCluster, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals
 ) -> Burst:
-    """Write a burst, and measure its cost. Only the steady load must have run since `steady_from`.
+    """Write a burst, wait until it is shipped, and return its cost.
+
+    `steady_from` is an earlier reading, since which nothing but the steady load has run.
 
     Raises:
         Aborted: the burst was not written or not shipped.
@@ -96,7 +98,7 @@ def measure_burst(
 
 
 def _await_shipping(cluster: PlatformCluster, wait: Wait, pods: int) -> SidecarTotals:
-    """Return the counters once the burst is shipped, or the last ones read in `SHIPPING_S_MAX`."""
+    """Poll each second until the burst is shipped or the time is up. Return the last counters."""
     for _ in range(SHIPPING_S_MAX):
         totals = SidecarTotals.read(cluster)
         if totals.waiting_bytes <= WAITING_BYTES_PER_POD_MAX * pods:

@@ -1,6 +1,8 @@
 """Adjusts the nodes' CPU caps until they are the requested multiple of the nodes' use.
 
-The use changes over time, so the caps come from a feedback loop under the run's own load:
+A *cap* is the most CPU that a node may use, and its *multiple* is the cap divided by the use. The
+use is measured in *windows* of `WINDOW_S`, and is *level* if two windows agree. It changes over
+time, so the caps come from a feedback loop under the run's own load:
 
 1. `warm_up` measures the use without caps until it is level.
 2. `await_fit` waits for the use to fall if the caps would not fit the machine.
@@ -113,9 +115,9 @@ class SizingLoop:
         self.multiple = self.experiment.shape.cap_multiple
 
     def warm_up(self) -> CpuUse:
-        """Return the use without caps once it is level.
+        """Measure the use without caps until it is level, and return the last window.
 
-        For a minute after the pods have started, the use can be half too high.
+        For a minute after the pods have started, the use can be 50 % too high.
         """
         longest_s = WARM_UP_WINDOWS_MAX * WINDOW_S
         with self.console.step("Measuring the nodes' CPU use", longest_s) as step:
@@ -126,7 +128,9 @@ class SizingLoop:
         return windows[-1]
 
     def await_fit(self, use: CpuUse) -> CpuUse:
-        """Return the use once the experiment's caps fit the machine, or after `FIT_WAIT_S`.
+        """Wait up to `FIT_WAIT_S` until the caps fit the machine, and return the latest use.
+
+        If they still do not fit, this lowers `multiple`.
 
         Raises:
             DoesNotFit: the machine has too few cores, even for the lowest multiple.
@@ -148,7 +152,7 @@ class SizingLoop:
         return use
 
     def run(self, warm_up_use: CpuUse, fixed_caps: CpuCaps | None) -> CappedUse:
-        """Return the final caps, and the use during the last `steady_s`.
+        """Set and adjust the caps. Return the final ones, and the use during the last `steady_s`.
 
         At least the last window was measured under the final caps. With `fixed_caps`, which come
         from another run, nothing is adjusted, and the use is only measured.
@@ -191,7 +195,7 @@ class SizingLoop:
         """
         recent_max = max(2, self._steady_windows)
         deadline_s = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S
-        all_windows: list[CpuUse] = []
+        all_windows: list[CpuUse] = []  # These serve only if the use never settles.
         recent: list[CappedUse] = []
         caps = self._resize(warm_up_use)
 
@@ -219,7 +223,7 @@ class SizingLoop:
             if not is_steady and overtime_s > self.experiment.steady_s:
                 return self._follow_mean(all_windows, "the use keeps changing")
 
-            if problem and len(windows) >= 2:
+            if problem and len(windows) >= 2:  # A single window never changes the caps.
                 # Plan for the windows that will still be among the recent ones in the next round.
                 remaining_windows = windows[-(recent_max - 1) :]
                 caps = self._resize(mean_use(remaining_windows))
@@ -252,10 +256,11 @@ class SizingLoop:
 
     @property
     def _steady_windows(self) -> int:
-        """Return the number of windows that cover `steady_s`."""
+        """Return the number of windows that cover the experiment's `steady_s`."""
         return max(1, math.ceil(self.experiment.steady_s / WINDOW_S))
 
     def _measure(self) -> CpuUse:
+        """Wait for one window, and return its use, with Consul's servers if those get caps."""
         consul_cgroups = {}
         if self.experiment.shape.consul_cap_multiple:
             consul_cgroups = self.cluster.nodes.consul_cgroups(self.cluster.core)

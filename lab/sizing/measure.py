@@ -32,7 +32,7 @@ class CpuUse:
     """Holds the mean CPU use during one or more windows.
 
     Args:
-        app_cores: the mean use of an app node.
+        app_cores: the mean use of an app node, which runs the workload's pods.
         system_cores: the part of `app_cores` that kubelet, runtime and system services use.
         core_cores: the use of the core node, which runs Kafka, Consul's servers and Vault.
         core_throttled_share: the share of scheduler periods in which the core node was throttled.
@@ -135,15 +135,15 @@ def is_level(first: CpuUse, last: CpuUse) -> bool:
 
 
 def await_idle(cluster: PlatformCluster, progress: Progress) -> None:
-    """Wait until the pods have finished starting. This is for nodes that get no caps.
+    """Wait until the pods' start no longer raises the use. Runs with CPU caps use `SizingLoop`.
 
     Raises:
         Aborted: the app nodes' use is still falling after `SETTLE_TIMEOUT_S`.
     """
     cores = measure_window(cluster, cluster.clock.sleep).app_cores
 
-    def describe_fall() -> str | None:
-        """Measure one more window. Return why the wait goes on, or None to end it."""
+    def measure_next_window() -> str | None:
+        """Block for one more window. Return why the wait goes on, or None to end it."""
         nonlocal cores
         previous_cores = cores
         cores = measure_window(cluster, cluster.clock.sleep).app_cores
@@ -152,4 +152,4 @@ def await_idle(cluster: PlatformCluster, progress: Progress) -> None:
         return None
 
     goal = "the nodes' CPU use to settle"
-    wait_until(progress, cluster.clock, goal, describe_fall, SETTLE_TIMEOUT_S)
+    wait_until(progress, cluster.clock, goal, measure_next_window, SETTLE_TIMEOUT_S)

@@ -1,8 +1,11 @@
 """Sizes the nodes of one run, and keeps their CPU caps until the run ends.
 
-This is the entry point of the package, and `NodeSizing.settle` has the steps in order. A run that
-is compared with an earlier one, such as a run with a fix, starts from that run's record. It then
-keeps the earlier caps, or sizes its own nodes at the same multiple (docs/developing/sizing.md).
+A node's *cap* is its CPU limit, a *multiple* of its use at rest. The *calibration* measures the CPU
+time for shipping one log line. From both follow *corrections* to the experiment, above all the
+*backlog* of logs, which is chosen so that shipping it (the *flood*) takes equally long everywhere.
+
+`NodeSizing.settle` has the steps in order. A run that is compared with an earlier one starts from
+that run's record, and keeps either its caps or only their multiple (docs/developing/sizing.md).
 """
 
 from collections.abc import Callable, Mapping
@@ -22,6 +25,8 @@ from lab.sizing.fit import values_for_line_cost
 from lab.sizing.line_cost import SidecarTotals, measure_burst
 from lab.sizing.loop import CappedUse, Reporter, SizingLoop
 from lab.sizing.measure import CpuUse, Wait
+
+_NO_CAP = 0.0
 
 
 class NodeSizing:
@@ -98,7 +103,8 @@ class NodeSizing:
             calibration = self._calibrate(use, load, wait, steady_from)
             self._correct(values_for_line_cost(calibration))
 
-        # The pods get their weight only now, because with it a full core takes its nodes down.
+        # The pods get their high CPU weight only now. With it, a core that the warm-up or the
+        # calibration saturates would starve the kubelets, and its nodes would be lost.
         self._cluster.set_cpu_weights(self.experiment.shape.pods_weight)
 
         loop.experiment = self.experiment  # The calibration may have changed Consul's multiple.
@@ -135,7 +141,7 @@ class NodeSizing:
     def lift(self) -> None:
         """Remove the caps of the app nodes until `restore`."""
         self._are_caps_lifted = True
-        self._cluster.cap(dict.fromkeys(self._cluster.app_nodes, 0.0))
+        self._cluster.cap(dict.fromkeys(self._cluster.app_nodes, _NO_CAP))
 
     def restore(self) -> None:
         """Set the caps of the steady phase again.
@@ -185,7 +191,7 @@ class NodeSizing:
         return self.calibration
 
     def _plan_flood(self, final: CappedUse) -> dict[str, float | None]:
-        """Correct the backlog for the final caps, and return that plan's `SizingFigures` fields."""
+        """Correct the backlog for the final caps. Return the plan as fields of `SizingFigures`."""
         caps = final.caps
         if self.uses_calibration and self.calibration:
             line_cpu_s = self.calibration.line_cpu_s
@@ -212,6 +218,7 @@ class NodeSizing:
         return median(recent_ms) / earlier_ms
 
     def _make_record(self, caps: CpuCaps, figures: SizingFigures) -> SizingRecord:
+        """Read the limits back from the nodes, which raises if they differ, and record them."""
         node_limits = verify_caps(self._cluster, caps, self.experiment.shape)
 
         # The earlier run's speeds are recorded only if its caps are in use.
@@ -243,7 +250,7 @@ class NodeSizing:
 
         if not self._start.caps:
             return
-        change = describe_change(1.0, self._slowdown())
+        change = describe_change(reference_ms=1.0, work_ms=self._slowdown())  # Only a ratio counts.
         if change:
             self._console.text(
                 f"warning: the machine is {change} as in the run that set the caps. "
