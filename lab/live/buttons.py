@@ -7,6 +7,7 @@ that only the run's user can read, and `lab act --open` hands it to that user's 
 
 import json
 import secrets
+from http import HTTPStatus
 from pathlib import Path
 
 from lab.core.clock import Clock
@@ -45,30 +46,30 @@ class Buttons:
         """Send the command in `body` to the run, if the Authorization header has the secret."""
         expected = f"Bearer {self._secret}".encode()
         if not secrets.compare_digest(authorization.encode(errors="replace"), expected):
-            return text_reply(403, _FORBIDDEN)
+            return text_reply(HTTPStatus.FORBIDDEN, _FORBIDDEN)
 
         command = _parse_command(body)
         if command is None or path != "/act":
-            return text_reply(400, _USAGE)
+            return text_reply(HTTPStatus.BAD_REQUEST, _USAGE)
         if not self._is_run_held():
-            return text_reply(409, "The run has ended.")
+            return text_reply(HTTPStatus.CONFLICT, "The run has ended.")
 
         try:
-            return text_reply(200, send_command(command, self._state_folder, self._clock))
+            return text_reply(HTTPStatus.OK, send_command(command, self._state_folder, self._clock))
         except LabError as error:
-            return text_reply(409, str(error))
+            return text_reply(HTTPStatus.CONFLICT, str(error))
 
     def _is_run_held(self) -> bool:
         try:
             return find_held_run(self._state_folder) == self._run_folder
-        except Refused:
+        except Refused:  # No run is held.
             return False
 
 
 def _parse_command(body: bytes) -> OperatorCommand | None:
     try:
         fields = json.loads(body)
-    except (ValueError, RecursionError):
+    except (ValueError, RecursionError):  # Deeply nested JSON exceeds the recursion limit.
         return None
 
     match fields:
@@ -79,4 +80,4 @@ def _parse_command(body: bytes) -> OperatorCommand | None:
 
 def text_reply(status: int, text: str) -> HttpReply:
     """Return an HTTP reply in plain text."""
-    return HttpReply(status, "text/plain; charset=utf-8", text.encode(errors="replace"))
+    return HttpReply(int(status), "text/plain; charset=utf-8", text.encode(errors="replace"))

@@ -66,7 +66,7 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     now = datetime.now(UTC)
     path = log_folder() / f"{command}-{now:%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
 
-    if command == "shipper":
+    if command == "shipper":  # Its arguments configure a user's deployment, and can hold secrets.
         arguments = without_set_values(arguments)
     command_line = shlex.join(["lab", *arguments])
     context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
@@ -145,6 +145,7 @@ def _hide_assigned_value(assignment: str) -> str:
 
 
 def _command_name(arguments: Sequence[str]) -> str:
+    """Return the first plain word, such as "run" for `--verbose run cascade`."""
     for argument in arguments:
         if re.fullmatch("[a-z][a-z-]*", argument):
             return argument
@@ -152,7 +153,8 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 
 def _delete_old_logs(command: str) -> None:
-    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))  # The names contain the time.
+    # The time in a name begins with the "2" of its year, and sorts the names by age.
+    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))
     kept = FILES_KEPT_PER_COMMAND - 1  # One more is about to begin.
     for path in oldest_first[:-kept]:
         path.unlink(missing_ok=True)

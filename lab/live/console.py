@@ -33,7 +33,9 @@ QUICK_STEP_S = 2.0
 VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
 """This is true while a command runs with `--verbose`."""
 
-_MARK_COLUMNS = len("✓ ")
+_SUCCEEDED = "✓"
+_FAILED = "✗"
+_MARK_COLUMNS = len(f"{_SUCCEEDED} ")
 
 
 @dataclass(eq=False)
@@ -79,13 +81,15 @@ class LabConsole:
 
         # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
         stream = sys.stderr if on_stderr else sys.stdout
-        interactive = None if stream.isatty() else False
+        interactive = None if stream.isatty() else False  # With None, Rich decides.
         self.rich = Console(
             stderr=on_stderr, highlight=False, soft_wrap=True, force_interactive=interactive
         )
         self._error_console = Console(stderr=True, highlight=False, soft_wrap=True)
 
+        # The steps are in the order of their start. The status threads only read a copy.
         self._running_steps: list[_RunningStep] = []
+        # All running steps share one display, which exists while there are any. The lock guards it.
         self._spinners: Progress | None = None
         self._spinners_lock = threading.Lock()
 
@@ -150,7 +154,6 @@ class LabConsole:
             yield
             return
 
-        # All running steps share one display.
         with self._spinners_lock:
             if self._spinners is None:
                 self._spinners = _create_spinners(self.rich)
@@ -190,33 +193,31 @@ class LabConsole:
         log.info("%s: %s", outcome, summary)
 
         is_notable = is_outermost and (bool(step.detail) or step.elapsed_s >= QUICK_STEP_S)
-        if self.verbose or not succeeded or is_notable:
-            self._print_finished_step(step, succeeded=succeeded)
+        if self.verbose or not succeeded:
+            self.rich.print(self._full_result(step, _SUCCEEDED if succeeded else _FAILED))
+        elif is_notable:
+            self.rich.print(self._brief_success(step))
 
-    def _print_finished_step(self, step: _RunningStep, *, succeeded: bool) -> None:
-        """Print a line such as `✓ Sizing (20 s): 3 cores` or `✗ Sizing (9.1 s of 9 s allowed)`."""
-        is_brief = succeeded and not self.verbose
-        if not is_brief:
-            duration = f" ({step.elapsed_text})"
-        elif step.elapsed_s < QUICK_STEP_S:
-            duration = ""
-        else:
-            duration = f" ({long_duration(step.elapsed_s)})"
-
-        mark = "✓" if succeeded else "✗"
+    def _full_result(self, step: _RunningStep, mark: str) -> Text:
+        """Return a text such as `✗ Sizing (9.1 s of 9 s allowed)`, wrapped if it is long."""
         title = escape_control_characters(step.title)
-        ending = escape_control_characters(_with_detail(duration, step.detail))
-        if is_brief and self.rich.is_interactive:
+        line = _result_line(mark, title, f" ({step.elapsed_text})", step.detail)
+        return _style_result(screen.wrap(line, hang=4, columns=self.columns), mark, title)
+
+    def _brief_success(self, step: _RunningStep) -> Text:
+        """Return a text such as `✓ Sizing (20 s): 3 cores`, which a terminal gets as one line."""
+        title = escape_control_characters(step.title)
+        duration = "" if step.elapsed_s < QUICK_STEP_S else f" ({long_duration(step.elapsed_s)})"
+
+        if self.rich.is_interactive:
             # The title is cut first, so that the duration still fits on the line.
             title = screen.shorten(title, self.columns - _MARK_COLUMNS - len(duration))
-            lines = [screen.shorten(f"{mark} {title}{ending}", self.columns)]
+            line = _result_line(_SUCCEEDED, title, duration, step.detail)
+            lines = [screen.shorten(line, self.columns)]
         else:
-            lines = screen.wrap(f"{mark} {title}{ending}", hang=4, columns=self.columns)
-
-        styled = Text("\n".join(lines))
-        styled.stylize("green" if succeeded else "red", 0, len(mark))
-        styled.stylize("dim", _MARK_COLUMNS + len(title))
-        self.rich.print(styled)
+            line = _result_line(_SUCCEEDED, title, duration, step.detail)
+            lines = screen.wrap(line, hang=4, columns=self.columns)
+        return _style_result(lines, _SUCCEEDED, title)
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:
@@ -232,6 +233,19 @@ def _create_spinners(console: Console) -> Progress:
         "({task.fields[step].elapsed_text}) {task.fields[step].detail}", style="dim", markup=False
     )
     return Progress(spinner, title, state, console=console, transient=True, refresh_per_second=4)
+
+
+def _result_line(mark: str, title: str, duration: str, detail: str) -> str:
+    ending = escape_control_characters(_with_detail(duration, detail))
+    return f"{mark} {title}{ending}"
+
+
+def _style_result(lines: Sequence[str], mark: str, title: str) -> Text:
+    """Colour the mark of a finished step, and dim everything after its title."""
+    styled = Text("\n".join(lines))
+    styled.stylize("green" if mark == _SUCCEEDED else "red", 0, len(mark))
+    styled.stylize("dim", _MARK_COLUMNS + len(title))
+    return styled
 
 
 def _with_detail(text: str, detail: str, separator: str = ": ") -> str:

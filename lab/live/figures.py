@@ -14,14 +14,20 @@ UNKNOWN = "?"
 def is_past_steady_phase(state: RunState) -> bool:
     """Return whether the steady phase is over, so that times can be shown on the report's clock.
 
-    Until then the length of the steady phase is open, and so is the zero of that clock.
+    That clock counts from a later moment, usually Kafka's return, which is open until then.
     """
-    return any(phase in state.begun for phase in TIMED_PHASES[1:])
+    _steady, *later_phases = TIMED_PHASES
+    return any(phase in state.begun for phase in later_phases)
 
 
 def not_ready_nodes(state: RunState) -> list[str]:
     """Return the nodes whose latest Ready condition is False or Unknown."""
-    return [name for name, changes in state.nodes.items() if changes[-1][1] != "True"]
+    not_ready = []
+    for name, changes in state.nodes.items():
+        _changed_at_s, condition = changes[-1]
+        if condition != "True":
+            not_ready.append(name)
+    return not_ready
 
 
 def format_consul_p99(state: RunState) -> str:
@@ -62,7 +68,10 @@ def format_log_backlog(state: RunState) -> str:
 
 
 def _format_counts(state: RunState, target: str, series_by_label: Mapping[str, str]) -> str:
-    """Join the latest value of each series with its label. Only the first count is shown if 0."""
+    """Join the latest count of each series with its label. A 0 is left out, except for the first.
+
+    `target` is what the series were measured on, such as "pool" for Consul's gossip pool.
+    """
     counts = []
     for position, (label, series) in enumerate(series_by_label.items()):
         count = state.values.get((series, target))

@@ -1,6 +1,7 @@
 """Lays out one *frame*: the picture of a run that the terminal shows at one moment.
 
-A frame has a header, a strip for each node, three sparklines, the status, and the links:
+A frame has a header, a *strip* (a row along the time axis) for each node, three sparklines, the
+status, and the *links*: the numbered steps of the cascade, which *fire* when the run shows them.
 
     cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s
              ▏steady▏outage ▏flood  ▏observation
@@ -112,6 +113,7 @@ def _header_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
         title += " (SIMULATED)"
     styled_title = (title, "bold yellow" if state.ended else "bold")
 
+    # `ended` says how the run ended, such as "completed", and is empty until then.
     progress = state.ended or _describe_phase(state)
     if state.left_s is not None:
         progress += f"{separator}{_format_duration(state.left_s)} left"
@@ -201,12 +203,14 @@ def _label_with_figure(row: str, figure: str) -> str:
 
 def _time_scale(state: RunState, canvas: Canvas) -> TimeScale:
     if canvas.is_wide:
-        columns = canvas.width - LABEL_COLUMNS - 1 - FIGURE_COLUMNS
+        columns = canvas.width - LABEL_COLUMNS - len(" ") - FIGURE_COLUMNS
     else:
         columns = canvas.width - NARROW_STRIP_LABEL_COLUMNS
 
     phases, planned_end_s = state.phase_schedule()
-    begin_s = phases[0][1] if phases else 0.0
+    begin_s = 0.0
+    if phases:
+        _first_phase, begin_s = phases[0]
     end_s = max(planned_end_s, state.at_s)
     return TimeScale(begin_s, end_s, now_s=state.at_s, columns=max(columns, 1))
 
@@ -269,6 +273,7 @@ def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
 
     measured_links = [link for link in state.links if link.status != "unmeasured"]
     cells = [_link_cell(link, state, canvas.glyphs) for link in measured_links]
+    # The last cell of a line needs no space after it.
     cells_per_line = max((canvas.width + 1) // COLUMNS_PER_LINK, 1)
 
     # A free place in the last line shows the present time, to compare the links' times with.

@@ -16,6 +16,7 @@ from select import select
 
 POLL_INTERVAL_S = 0.5
 """The reading thread notices the end of a run within this time. A key itself is read at once."""
+READ_BYTES_MAX = 64
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +36,8 @@ _HELP = _Key("?", "help", "help")
 
 class KeyHandler:
     """Interprets key presses, and tells the view which keys to offer.
+
+    The reading thread calls `press`, while the drawing thread only reads the flags.
 
     Args:
         abort: aborts the run; None when watching the run of another process.
@@ -152,8 +155,8 @@ def _read_until_stopped(
             stop.wait(POLL_INTERVAL_S)
             continue
 
-        typed = os.read(stdin, 64)
-        if not typed:
+        typed = os.read(stdin, READ_BYTES_MAX)
+        if not typed:  # The input was closed.
             return
         for key in typed.decode(errors="ignore"):
             keys.press(key)

@@ -1,8 +1,8 @@
 """Starts and stops the *monitor*, which judges the links of a run in progress and serves its page.
 
-The monitor is a child process (`lab.live.monitor_child`), because computing between the probes'
-threads would distort the latencies that they measure. The terminal gets its links from that process
-too, so the terminal and the live page show the same judgement.
+A *link* is one step of the cascade, such as "nodes are lost". The monitor is a child process
+(`lab.live.monitor_child`), because computing between the probes' threads would distort the
+latencies that they measure. The terminal and the live page both show that process's judgement.
 
 A command wraps all of its runs in `serve_live_page`, and each single run in `monitor_run`.
 """
@@ -69,7 +69,7 @@ def monitor_run(
     """
     with contextlib.ExitStack() as stack:
         server = _page_server.get()
-        monitor = server.monitor_for_next_run() if server else None
+        monitor = server.claim_fresh_monitor() if server else None
         if monitor is None:
             monitor = stack.enter_context(contextlib.closing(MonitorProcess()))
 
@@ -87,12 +87,13 @@ class MonitorProcess:
         descriptors = [listener.fileno()] if listener else []
         command = [sys.executable, "-m", "lab.live.monitor_child", *map(str, descriptors)]
         self._child = ChildProcess(command, pass_fds=descriptors)
-        self._reader: threading.Thread | None = None
+        self._reader: threading.Thread | None = None  # It exists once a run has been followed.
 
     @contextlib.contextmanager
     def follow_run(
         self, run: Path, on_change: LinksCallback, render: LiveRenderer | None = None
     ) -> Iterator[None]:
+        """Follow a run as `monitor_run` describes. A monitor can do this only once."""
         self._reader = threading.Thread(
             target=self._read_link_updates, args=(on_change,), name="links", daemon=True
         )
@@ -128,14 +129,15 @@ class _PageServer:
     """Keeps the live page at one address over several runs, although each needs a new monitor."""
 
     def __init__(self, port: int) -> None:
+        # The monitor inherits the socket, so this process closes its own copy at once.
         with listen(port) as listener:
             self.address = listener_url(listener)
             self._port = listener.getsockname()[1]
             self._monitor: MonitorProcess | None = MonitorProcess(listener)
         self._has_served_a_run = False
 
-    def monitor_for_next_run(self) -> MonitorProcess | None:
-        """Return a monitor that has followed no run, or None if the page cannot be served again."""
+    def claim_fresh_monitor(self) -> MonitorProcess | None:
+        """Replace the last run's monitor, if any. Return None if the page cannot be served now."""
         if self._has_served_a_run:
             self.close()
             with contextlib.suppress(LabError), listen(self._port) as listener:

@@ -1,5 +1,6 @@
 """Judges the links of a run and serves its live page, in the process that `monitor` starts.
 
+A *link* is one step of the cascade, and judging it means to decide whether the run shows that step.
 `python -m lab.live.monitor_child [SOCKET]` serves the page on the inherited socket, if it gets one.
 The parent controls the process through standard input:
 
@@ -36,6 +37,7 @@ from lab.report.serve.live_page import HttpReply, LivePage
 
 NICENESS = 19
 """The monitor has the lowest priority, so that probes, nodes and load go first."""
+VIEWERS_POLL_INTERVAL_S = 0.5
 
 
 class _Monitor:
@@ -62,6 +64,7 @@ class _Monitor:
 
         self._wait_for_viewers()
         if site:
+            # This stays well within the time that the parent allows for the exit.
             site.finish_replies(EXIT_TIMEOUT_S / 2)
 
     def _start_site(self, descriptor: int) -> LocalSite:
@@ -83,12 +86,12 @@ class _Monitor:
         while True:
             next_update_in_s = self._run.update()
             readable, _, _ = select([from_parent], [], [], next_update_in_s)
-            if readable:
+            if readable:  # The parent has sent the empty line, or is gone.
                 break
 
         with self._run.lock:
             self._run.update(force=True)
-            # The parent waits for the end of standard output.
+            # The parent waits for the end of the pipe. Later output goes nowhere, without an error.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
     def _wait_for_viewers(self) -> None:
@@ -97,7 +100,7 @@ class _Monitor:
         while self._page.count_viewers() and self._read_final_report():
             if self._clock.now_s() >= deadline_s:
                 return
-            self._clock.sleep(0.5)
+            self._clock.sleep(VIEWERS_POLL_INTERVAL_S)
 
     def _answer_request(self, address: str) -> HttpReply:
         url = urlsplit(address)

@@ -28,6 +28,7 @@ def narrate_event(event: Event, state: RunState) -> str | None:
         case "fault":
             sentence = _narrate_fault(event, state)
         case "backlog" if event["state"] == "write":
+            # To save time, the pods write the logs of a long outage during a short one.
             outage = long_duration(state.experiment.get("workload", {}).get("backlog_s", 0))
             sentence = f"the pods write the logs of an outage of {outage}, as a time-lapse"
         case "locust" if event.get("profile") == "flood":
@@ -44,6 +45,7 @@ def narrate_event(event: Event, state: RunState) -> str | None:
 
 
 def _narrate_fault(event: Event, state: RunState) -> str | None:
+    # A "hit" names the pods that a fault affects. Any further change is an internal state.
     change = event["change"]
     if change not in ("hit", "injected", "healed"):
         return None
@@ -60,7 +62,7 @@ def _narrate_fault(event: Event, state: RunState) -> str | None:
 
 
 def _narrate_slow_network(event: Event, state: RunState) -> str:
-    # Older histories do not say which of the experiment's faults an event belongs to.
+    # `number` is the fault's position in the experiment. Older histories do not have it.
     faults_by_number = dict(enumerate(state.experiment.get("faults", ())))
     settings = faults_by_number.get(event.get("number"), {})
 
@@ -86,7 +88,8 @@ def _narrate_log_burst(event: Event) -> str:
 def _narrate_node(node: str, state: RunState) -> str | None:
     # As in kubectl, a node is NotReady whether its condition is False or Unknown.
     *earlier, is_ready = [condition == "True" for _, condition in state.nodes[node]]
-    if not earlier or earlier[-1] == is_ready:
+    has_changed = bool(earlier) and earlier[-1] != is_ready
+    if not has_changed:
         return None
 
     if is_ready:

@@ -24,7 +24,10 @@ VERBOSE_STATUS_INTERVAL_S = 10.0
 
 
 class PlainLineOutput:
-    """Prints the lines of one run. After the steady phase, each line begins with its time."""
+    """Prints the lines of one run. After the steady phase, each line begins with its time.
+
+    Events and links arrive on different threads, so a lock keeps a wrapped line together.
+    """
 
     def __init__(self, tracker: RunTracker, console: Console) -> None:
         self._tracker = tracker
@@ -42,10 +45,7 @@ class PlainLineOutput:
         state = self._tracker.state
 
         if event.kind == "phase" and not self._shows_times:
-            self._next_status_s = event.at_s + self._status_interval_s
-            if figures.is_past_steady_phase(state):
-                self._print(event.at_s, f"The experiment begins. {state.clock.note}")
-                self._shows_times = True
+            self._observe_early_phase(event.at_s, state)
 
         if verbose_line and self._verbose:
             self._print(event.at_s, verbose_line)
@@ -60,7 +60,10 @@ class PlainLineOutput:
             self._print_status(event.at_s)
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        """Print each fired link once. Its time is past, because confirming a link takes seconds."""
+        """Print each *link*, a step of the cascade, once when the run has shown it.
+
+        The line has an earlier time than its neighbours, because confirming a link takes seconds.
+        """
         self._tracker.update_links(links)
 
         fired = [
@@ -72,6 +75,13 @@ class PlainLineOutput:
             if number not in self._printed_links:
                 self._printed_links.add(number)
                 self._print(fired_at_s, f"link {number} fired: {title}")
+
+    def _observe_early_phase(self, at_s: float, state: RunState) -> None:
+        """Put off the next status line, and start to show times if the steady phase is over."""
+        self._next_status_s = at_s + self._status_interval_s
+        if figures.is_past_steady_phase(state):
+            self._print(at_s, f"The experiment begins. {state.clock.note}")
+            self._shows_times = True
 
     def _print_status(self, at_s: float) -> None:
         self._next_status_s = at_s + self._status_interval_s

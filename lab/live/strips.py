@@ -15,12 +15,18 @@ from itertools import groupby
 from lab.core.formatting import phase_label
 
 StyledText = tuple[str, str]
-"""This is a text and its Rich style, such as `("──", "green")`. The style may be empty."""
+"""A text and its Rich style, such as `("──", "green")`. The style may be empty."""
 ReadyChanges = Sequence[tuple[float, str]]
-"""These are the changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
+"""The changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
 
-EPSILON_S = 1e-6
-"""Subtracted from the end of a period, this keeps the period out of a column that begins there."""
+# A time span does not include its end. Moving the end back by a tiny amount, in seconds or in
+# columns, keeps the span out of a column that begins exactly there.
+_END_MARGIN_S = 1e-6
+_END_MARGIN_COLUMNS = 1e-6
+
+_DURATION_S_MIN = 1e-6
+"""A scale counts as at least this long, so that an empty one causes no division by zero."""
+
 _BLANK: StyledText = (" ", "")
 
 
@@ -32,7 +38,7 @@ class Glyphs:
         levels: the heights of a sparkline, lowest first.
         ready, not_ready, unknown: a node whose Ready condition is True, False or Unknown.
         future: time that is still to come.
-        fired, quiet: a link that has fired, and one that has not.
+        fired, quiet: a step of the cascade that the run has shown, and one that it has not.
         phase_start: marks a phase on the ruler.
         separator: stands between the parts of the header.
     """
@@ -61,10 +67,19 @@ class TimeScale:
     now_s: float
     columns: int
 
+    @property
+    def duration_s(self) -> float:
+        return max(self.end_s - self.begin_s, _DURATION_S_MIN)
+
     def column_at(self, at_s: float) -> int:
         """Return the column of a moment. A moment outside the scale gets the nearest column."""
-        share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
+        share = (at_s - self.begin_s) / self.duration_s
         return _clamp(int(share * self.columns), self.columns - 1)
+
+    def columns_between(self, begin_s: float, end_s: float) -> range:
+        """Return the columns that a time span touches. Even an empty span gets one."""
+        last_moment_s = max(end_s - _END_MARGIN_S, begin_s)
+        return range(self.column_at(begin_s), self.column_at(last_moment_s) + 1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,6 +99,7 @@ class SparklineScale:
     shows_minimum: bool = False
 
     def position(self, value: float) -> float:
+        """Return a number that is proportional to the value's height, apart from an offset."""
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
@@ -125,9 +141,9 @@ def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> list[
 
     # Worse conditions are drawn later, so that they overwrite better ones.
     for period in sorted(ready_periods(changes, scale.now_s), key=lambda period: period.severity):
-        first = scale.column_at(period.begin_s)
-        last = scale.column_at(max(period.end_s - EPSILON_S, period.begin_s))
-        cells[first : last + 1] = [_node_cell(period.condition, glyphs)] * (last + 1 - first)
+        cell = _node_cell(period.condition, glyphs)
+        for column in scale.columns_between(period.begin_s, period.end_s):
+            cells[column] = cell
 
     return merge_same_style(_with_future_marked(cells, scale, glyphs))
 
@@ -168,15 +184,17 @@ def _column_values(
 ) -> list[float | None]:
     """Return the highest or the lowest value within each column, or None where there is none."""
     values: list[float | None] = [None] * scale.columns
-    columns_per_s = scale.columns / max(scale.end_s - scale.begin_s, EPSILON_S)
+    columns_per_s = scale.columns / scale.duration_s
     last_column = scale.columns - 1
 
-    # This is a plain loop, because it runs over the whole run three times for each redraw.
+    # The loop avoids method calls, because it covers the whole run three times for each redraw.
     for second, value in values_by_second.items():
-        # In a short run, one second covers several columns.
-        start = (second - scale.begin_s) * columns_per_s
-        first = max(int(start), 0)
-        last = min(int(start + columns_per_s - EPSILON_S), last_column)
+        # These are the edges of the second, in columns. In a short run, it covers several.
+        left = (second - scale.begin_s) * columns_per_s
+        right = left + columns_per_s - _END_MARGIN_COLUMNS
+        first = max(int(left), 0)
+        last = min(int(right), last_column)
+
         for column in range(first, last + 1):
             extreme = values[column]
             if extreme is None or (value < extreme if use_minimum else value > extreme):

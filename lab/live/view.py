@@ -1,7 +1,8 @@
 """Shows a run while it lasts, for both `lab run` and `lab watch`.
 
-An *output* receives the run's events and the status of its links. On a terminal, `TerminalOutput`
-redraws the picture that `frame` lays out. Anywhere else, `PlainLineOutput` prints line by line.
+An *output* receives the run's events and the status of its *links*, the steps of the cascade. On a
+terminal, `TerminalOutput` redraws the picture that `frame` lays out. Anywhere else,
+`PlainLineOutput` prints line by line.
 `lab run` wraps its output in a `LiveView`, which keeps errors of the display away from the run.
 """
 
@@ -39,7 +40,8 @@ class TerminalOutput:
         self._tracker = tracker
         self._console = console
         self._keys = keys
-        # The time of the newest event on the run's clock, and on the console's.
+        # The time of the newest event on the run's clock, and on the console's. They are one value,
+        # so that Rich's thread never reads the times of two different events.
         self._newest_event_times_s = (0.0, console.get_time())
         self._paused_state: RunState | None = None
 
@@ -53,15 +55,15 @@ class TerminalOutput:
     def __rich__(self) -> RenderableType:
         """Draw the picture. This never raises, because Rich also calls it when the run prints."""
         try:
-            state = self._state_to_show()
+            state = self._take_snapshot()
             keys = self._keys
             return render_state(state, self._console, keys.bottom_line(), keys.help_entries())
         except Exception as error:  # noqa: BLE001  # An error must not reach the run.
             cause = f"{type(error).__name__}: {error}"
             return Text(f"error: the live view cannot be drawn ({cause}); the run continues")
 
-    def _state_to_show(self) -> RunState:
-        """Return the present state, or during a pause the state at the start of the pause."""
+    def _take_snapshot(self) -> RunState:
+        """Return the present state. The first snapshot of a pause is kept until the pause ends."""
         state = self._paused_state if self._keys.paused else None
         if state is None:
             # The time on display keeps running between events.

@@ -1,7 +1,7 @@
 """Shows a run for `lab watch`: while it is in progress, as a replay, or at one moment.
 
 The run belongs to another process, or has ended, so this module only reads its history. The
-checkers judge the links of the cascade from the events that were read so far.
+checkers judge from the events so far which *links*, the steps of the cascade, the run has shown.
 """
 
 import threading
@@ -55,6 +55,8 @@ class _EventForwarder:
 
         self._output.update_links(judge_links(self._events))
         self._has_unjudged_events = False
+
+        # With a share of 1 %, a judgement that took 0.1 s is repeated after 10 s.
         judging_took_s = self._clock.now_s() - now_s
         self._next_judging_s = now_s + judging_took_s / self._cpu_share
 
@@ -93,7 +95,7 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
 
 
 def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:
-    """Replay a stored run `speed` times as fast. Result and errors are those of `follow_run`."""
+    """Replay a stored run `speed` times as fast, and return a message on why the replay stopped."""
     replay = Replay(HistoryTail.for_run(run).read_new_events(), clock, speed)
     user_quit = threading.Event()
 
@@ -127,7 +129,8 @@ def print_state(
         tracker.observe(event)
     tracker.update_links(judge_links(events))
 
-    console.print(render_state(tracker.snapshot(at_s or 0.0), console))
+    state = tracker.snapshot(at_s or 0.0)  # A snapshot is never earlier than the last event.
+    console.print(render_state(state, console))
     console.line()
 
 
