@@ -1,8 +1,9 @@
 """Reads from a history what became of an operator's actions.
 
-An *action* tries to end a failure. It is a step of the experiment's runbook, or is taken by hand.
-Each action leaves one event for each *change* of its state: started, witnessed (its effect was
-measured), failed, released and ended.
+An *action* tries to end a failure. It is taken by hand, or is a step of the experiment's *runbook*.
+Such a step waits for an earlier step, or for a *link*, which is one stage of the cascade. Each
+action leaves one event for each *change* of its state: started, witnessed (its effect was
+measured), failed, released (undoing it began) and ended.
 """
 
 from collections.abc import Collection, Mapping, Sequence
@@ -93,6 +94,7 @@ def _attempted_action(changes: Mapping[str, Event]) -> ActionResult:
         status = "effective"
         reason = changes["witnessed"].get("evidence", "")
     elif "failed" in changes:
+        # If the action had started, it was the check of its effect that failed.
         status = "no effect" if "started" in changes else "failed"
         reason = changes["failed"].get("reason", "")
     else:
@@ -129,7 +131,7 @@ def _why_not_started(
 
 
 def _awaited_step(step: StoredStep, earlier_steps: Sequence[StoredStep]) -> int | None:
-    """Return the number of the last earlier step that the step names, or of its predecessor."""
+    """Return the number of the step that this one waits for. By default, it is the previous one."""
     name = step.after_action or step.after_end_of
     for number in reversed(range(len(earlier_steps))):
         if not name or earlier_steps[number].action == name:
@@ -138,7 +140,7 @@ def _awaited_step(step: StoredStep, earlier_steps: Sequence[StoredStep]) -> int 
 
 
 def inconclusive_reasons(actions: Sequence[ActionResult]) -> list[str]:
-    """Say why the run proves nothing about its runbook. Actions by hand are no experiment."""
+    """Say why the run proves nothing about its runbook. Actions by hand do not count."""
     steps = [result for result in actions if result.step is not None]
     if steps and all(step.status == "not started" for step in steps):
         why = steps[0].reason
@@ -154,7 +156,7 @@ def inconclusive_reasons(actions: Sequence[ActionResult]) -> list[str]:
 def missed_action_reasons(actions: Sequence[ActionResult]) -> list[str]:
     """Name the actions that did not happen, unless there are `inconclusive_reasons`.
 
-    A missed step alone is no doubt, because an earlier step may have prevented its trigger.
+    A missed step alone does not spoil the run: an earlier step may have prevented its trigger.
     """
     if inconclusive_reasons(actions):
         return []

@@ -25,6 +25,9 @@ REQUESTS_PER_GAP_MIN = 9.0
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
 
+NO_REPLACEMENT = ""
+"""No pod has this name, so a lineage that ends with it never answers again."""
+
 _Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
 
 
@@ -139,6 +142,7 @@ def _judge_cluster(
     hit_nodes: Collection[str],
     answers_s: Mapping[str, list[float]],
 ) -> ClusterResult:
+    """Find the gaps of one cluster's pods, and judge the cluster by the end of its last trouble."""
     events = [event for event in history.events_of("pod") if event.get("cluster") == number]
     replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
 
@@ -186,13 +190,13 @@ def _steady_pods(events: Sequence[Event], times: RunTimes) -> list[tuple[str, st
 
 
 def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
-    """Map each pod that was removed to its replacement, or to "" if it got none."""
+    """Map each pod that was removed to its replacement, or else to `NO_REPLACEMENT`."""
     removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
     removed = dict.fromkeys(event["pod"] for event in removals)
 
     # A ReplicaSet does not name the pairs, so they are matched in order.
     created = iter([event["pod"] for event in events if event["change"] == "created"])
-    return {pod: next(created, "") for pod in removed}
+    return {pod: next(created, NO_REPLACEMENT) for pod in removed}
 
 
 def _pop_lineage(pod: str, replacements: dict[str, str]) -> list[str]:
@@ -204,13 +208,13 @@ def _pop_lineage(pod: str, replacements: dict[str, str]) -> list[str]:
 
 
 def _pauses_between(moments_s: Sequence[float], times: RunTimes) -> list[Period]:
+    """Split the time from the steady phase to the end of the run at these moments."""
     return list(pairwise([times.steady_end_s, *moments_s, times.end_s]))
 
 
 def _lost_nodes_until_s(
     history: History, times: RunTimes, nodes: Sequence[str]
 ) -> dict[str, float]:
-    """Return the nodes that were lost, each with the end of its last loss."""
     intervals = ready_intervals(history, times.end_s)
 
     lost_until_s = {}

@@ -1,13 +1,15 @@
 """Decides whether a run that is expected to hold is calm enough to stop early.
 
 The runner asks this while the run is in progress. Being calm is stricter than having recovered:
-no link may be unknown, no node may be starved, and no flood of logs may be yet to come.
+no *link* (one step of the cascade) may be unknown, no node may be starved of CPU, and no shipper
+may still hold a *backlog* of logs that it has yet to send all at once.
 """
 
 from collections.abc import Sequence
 
 from lab.checkers import recovery
-from lab.checkers.links import log_flood, node_starved
+from lab.checkers.links import log_flood
+from lab.checkers.links.link_numbers import FLOOD_LINK, STARVATION_LINK
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between
@@ -26,8 +28,8 @@ def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> b
     links_by_number = {link.link: link for link in links}
     conditions = recovery.all_conditions(history, times, links)
 
-    # A recovery allows starved nodes, but here they may only be slow to fail.
-    starvation = links_by_number[node_starved.LINK.number]
+    # A recovery tolerates starved nodes. Calm does not, because such a node may yet be lost.
+    starvation = links_by_number[STARVATION_LINK]
     if starvation.status == "fired":
         conditions[recovery.Problem("nodes were starved")] = starvation.recovered_at_s
 
@@ -35,7 +37,7 @@ def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> b
     if recovery.recovered_at_s(conditions, times.end_s, needed_s) is None:
         return False
 
-    flood = links_by_number[log_flood.LINK.number]
+    flood = links_by_number[FLOOD_LINK]
     return flood.status == "unmeasured" or _is_draining(history, times, flood)
 
 
@@ -49,6 +51,11 @@ def _is_draining(history: History, times: RunTimes, flood: LinkResult) -> bool:
     for node in history.targets("log_backlog_bytes"):
         backlog = history.samples("log_backlog_bytes", node)
         sizes = present_values(samples_between(backlog, times.end_s - CALM_S, times.end_s))
-        if not sizes or sizes[-1] >= max(sizes[0], flood.evidence["backlog_bound_bytes"]):
+        if not sizes:
+            return False
+
+        is_small = sizes[-1] < flood.evidence["backlog_bound_bytes"]
+        is_shrinking = sizes[-1] < sizes[0]
+        if not (is_small or is_shrinking):
             return False
     return True

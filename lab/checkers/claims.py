@@ -1,8 +1,8 @@
 """Computes the figures that show how well a run reproduces the incident.
 
-The lab *claims* four things of a reproduction: nodes are lost, pods are evicted, reads from Consul
-slow down, and members drop out of the gossip pool. Each claim has a minimum below. The claims are
-evidence only, and do not change the verdict.
+The lab *claims* four things of a reproduction: nodes become NotReady, pods are evicted, reads from
+Consul slow down, and members drop out of the gossip pool. Each claim has a minimum below, but none
+changes the verdict. The *release* is the moment at which the last fault is healed.
 """
 
 from pydantic import Field
@@ -49,7 +49,7 @@ class Claims(VerdictPart):
 def compute_claims(history: History, times: RunTimes) -> Claims:
     """Measure the four claims.
 
-    Nodes and reads count from the last heal, pods and members from the end of the steady phase.
+    Nodes and reads count from the release, pods and members from the end of the steady phase.
     """
     lost_nodes = len(nodes_not_ready_since(history, times, times.from_release_s))
     evicted_share = count_original_pods(history, times).evicted_share
@@ -57,7 +57,9 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     reads = agent_reads(history)
     steady_ms = p99_ms_between(reads, times.settled_s, times.steady_end_s)
     later_ms = p99_ms_between(reads, times.from_release_s, times.end_s)
-    slowdown = later_ms / steady_ms if later_ms is not None and steady_ms else None
+    slowdown = None
+    if steady_ms and later_ms is not None:
+        slowdown = later_ms / steady_ms
 
     pool_size = steady_pool_size(history, times)
     members_gone_share = len(gone_members(history, times)) / pool_size if pool_size else None

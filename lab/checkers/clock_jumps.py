@@ -1,8 +1,9 @@
 """Removes jumps of the wall clock from the ages of the nodes' leases.
 
-A lease's age, its *gap*, is measured with the wall clock, which jumps when a virtual machine
-resumes or NTP sets it. All leases then look overdue at once. The run clock does not jump, so a jump
-shows as many leases that age by the same amount more than the time that has passed.
+A kubelet renews its node's lease as a heartbeat. The lease's age, its *gap*, is measured with the
+wall clock, which jumps when a virtual machine resumes or NTP sets it. All leases then look overdue
+at once. The samples' own times are on the *run clock*, which does not jump. So if many leases age
+by 47 s between two samples that are 2 s apart, the wall clock has jumped by 45 s.
 """
 
 from collections import Counter
@@ -31,6 +32,7 @@ def find_jumps_s(history: History) -> dict[float, int]:
             if excess_s >= JUMP_S_MIN:
                 nodes_by_jump[at_s, round(excess_s)] += 1
 
+    # A jump affects all leases alike, so a third of the nodes, and at least two, must agree on it.
     nodes_min = max(2, len(nodes) / 3)
     return {at_s: jump_s for (at_s, jump_s), count in nodes_by_jump.items() if count >= nodes_min}
 
@@ -57,6 +59,7 @@ def _without_jumps(gaps: Series, jumped_at_s: Collection[float]) -> Iterator[Sam
             yield gap
             continue
 
+        # After a jump, the measured gap exceeds the true one until the lease is renewed.
         true_gap_s = gap.at_s - renewed_at_s
         if is_distorted or gap.at_s in jumped_at_s:
             is_distorted = gap.value > true_gap_s

@@ -1,7 +1,8 @@
 """Judges a link that can fire for several reasons, such as "Vault down".
 
-Each reason is a *condition*: a threshold on one series. The condition that began first fires the
-link and dates it. The link has recovered when all conditions that were met are over.
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+Each reason is a *condition*: a threshold on one series. The condition that began first gives the
+link its time. The link has recovered when all conditions that were met are over.
 """
 
 from collections.abc import Callable, Sequence
@@ -26,9 +27,9 @@ class Condition:
         description: a clause for the link's reason, with `{peak}` for the largest value.
         sustained_s: how long the series must stay at the threshold.
         began_at_s: returns when the problem began, given the sample that met the condition.
-        summary: replaces the description in the run's summary, where it must name its subject.
-        explained_by: the links that can cause the condition, the likeliest first. None stands for
-            all causes of the link.
+        summary: the description for a run's summary, with "Vault" for "it". It is optional.
+        explained_by: the numbers of the links that can cause the condition, the likeliest first.
+            It may be empty. If it is not given, the `Link.causes` apply.
     """
 
     series: Series
@@ -46,6 +47,7 @@ class Condition:
         if crossing is None:
             return None
 
+        # Several samples can have the same time and target, so the value is tested again.
         for sample in self.series:
             is_at_crossing = sample.at_s == crossing.at_s and sample.target == crossing.target
             if is_at_crossing and (sample.value or 0) >= self.threshold:
@@ -83,7 +85,7 @@ def judge_conditions(
 
     all_met.sort(key=lambda met: met.began_at_s)
     first = all_met[0].condition
-    evidence = fields.setdefault("evidence", {})
+    evidence = dict(fields.pop("evidence", {}))
     evidence["first_condition"] = first.with_peak(first.summary or first.description)
     if first.explained_by is not None:
         evidence["explained_by"] = list(first.explained_by)
@@ -93,6 +95,7 @@ def judge_conditions(
         "; ".join(met.condition.with_peak(met.condition.description) for met in all_met),
         fired_at_s=times.firing_time_s(all_met[0].began_at_s),
         recovered_at_s=latest_time_s([met.recovered_at_s for met in all_met]),
+        evidence=evidence,
         **fields,
     )
 

@@ -1,8 +1,8 @@
 """Selects the reads that say something about Consul.
 
 A read can also fail for a reason on the way: the pod that it was sent to is gone or starting, or
-the port that leads from this machine to the servers was closed. Such reads must not fire link 6.
-A read is *bad* if it is slow or gets no answer.
+the port that leads from this machine to the servers was closed. Such reads must not count as a slow
+Consul. A read is *bad* if it is slow or gets no answer. Its value is its duration in ms.
 """
 
 import math
@@ -75,6 +75,7 @@ def reads_that_reached_consul(history: History, slow_ms: float, window_s: float)
         if read.value is None and any(_overlaps_stop(read, stop) for stop in stops):
             return True
 
+        # The pods that are ending or starting explain their share of the window's reads.
         shares = present_values(_within(changing_shares, read.at_s - window_s, read.at_s))
         bad_reads_allowed = math.ceil(max(shares, default=0.0) * len(window))
         return sum(map(is_bad, window)) <= bad_reads_allowed

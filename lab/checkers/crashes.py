@@ -1,14 +1,14 @@
 """Keeps a check that raises an error from costing a run its whole verdict.
 
 The judge runs its checks through `Crashes.attempt`, and goes on without the result of one that
-crashed. It then reports each crash as a doubt, so such a run can never count as held.
+crashed. The verdict then names each crash, and never says that the platform stayed healthy.
 """
 
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 CRASHED = "crashed"
-"""The evidence of a link has this key if its check raised an error."""
+"""`LinkResult.evidence` has this key if the check behind that result raised an error."""
 DESCRIPTION_LENGTH_MAX = 300
 
 T = TypeVar("T")

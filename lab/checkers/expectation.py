@@ -1,7 +1,9 @@
 """Compares the results of a run with what its experiment expects, and words the verdict's reasons.
 
-Besides an answer, an experiment can expect that certain links fire, that its neighbour is in a
-certain state, and that the backlog of logs does not keep growing. Its limits must always be kept.
+An experiment expects an *answer*: that the platform holds, or that it deviates. It can also expect
+that certain *links* (steps of the cascade) fire, that its *neighbour* (a second cluster) is in a
+certain state, and that the backlog of logs does not keep growing. Its *limits* (SLOs) must always
+be kept. A link is *in doubt* if something other than the experiment could explain its result.
 """
 
 from collections.abc import Sequence
@@ -65,7 +67,7 @@ def _link_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> lis
         if _is_in_doubt(result):
             continue
 
-        # A run that its limits decide need not last until link 10 can be judged.
+        # A run that its limits decide may end before it is known whether a failure lasts.
         may_be_unknown = expected.limits_only and result.link == METASTABLE_LINK
         if result.status == "fired":
             reasons.append(f"link {result.link} ({result.title}) fired: {result.reason}")
@@ -107,5 +109,4 @@ def _is_neighbour_as_expected(
 
 
 def _is_in_doubt(result: LinkResult) -> bool:
-    """Return whether a doubt made the link unknown. The crash of its check is a doubt too."""
     return result.is_doubted or CRASHED in result.evidence

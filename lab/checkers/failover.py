@@ -1,4 +1,4 @@
-"""Measures how long the platform took to fail over, for the summary of a run and for its limits.
+"""Measures how long the platform took to fail over, for the summary of a run and for its SLOs.
 
 A *failover* follows a fault that stops nodes, kills pods, or kills Consul's leader. It is a period
 from the fault until the platform has reacted. Times are on the run clock, and the time of
@@ -66,7 +66,7 @@ def count_stopped_pods(history: History, stop: PlannedLoss) -> int:
 
 
 def moved_at_s(history: History, stop: PlannedLoss) -> list[float]:
-    """Return when each replacement of the stopped nodes' pods became Ready on another node."""
+    """Return the times at which the stopped nodes' pods were replaced on other nodes, and Ready."""
     ready_at_s = []
     for loss in find_node_losses(history):
         if loss.node in stop.nodes and stop.fault.injected_s <= loss.at_s <= stop.not_ready_s:
@@ -113,6 +113,7 @@ def _node_detections(history: History) -> list[Period]:
 
 def _node_returns(history: History) -> list[Period]:
     stops = find_node_stops(history)
+    # A survivor is a node that stayed Ready despite the stop, and so has no return.
     return [(stop.fault.healed_s, stop.ready_s) for stop in stops if not stop.survivors]
 
 

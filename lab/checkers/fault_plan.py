@@ -1,8 +1,8 @@
 """Compares each injected fault with its plan in the experiment.
 
 A fault can begin late, end early, hit too few pods, or let packets through. The run is then milder
-than its plan, and its quiet links prove less. `lab.checkers.doubts.faults` turns each such
-*shortfall* into a doubt.
+than its plan, and proves less if the platform holds. `lab.checkers.doubts.faults` reports each such
+*shortfall* in the verdict. A *hit* is one time that a repeating fault acts, such as one kill.
 """
 
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ PLANNED_SHARE_MIN = 0.8
 INJECTION_S = 0.5
 """Even a short fault may lack this much. Chosen: an injection takes a few tenths of a second."""
 HELD_SHARE_MIN = 0.9
-"""A network fault must hold or drop this share of its packets. Chosen: the queue misses packets
+"""A network fault must delay or drop this share of its packets. Chosen: the queue misses packets
 only while it is full."""
 
 
@@ -78,6 +78,7 @@ def _compare_with_plan(fault: InjectedFault, plan: Fault, times: RunTimes) -> It
 
 
 def _describe_missed_packets(fault: InjectedFault) -> str | None:
+    """Return a sentence if a network fault let too many packets pass without delay or loss."""
     missed = fault.measured.get("not_held", 0)
     caught = fault.measured.get("held", 0) + fault.measured.get("dropped", 0)
     total = caught + missed
@@ -89,9 +90,8 @@ def _describe_missed_packets(fault: InjectedFault) -> str | None:
 
 
 def _find_plan(history: History, fault: InjectedFault) -> Fault | None:
-    """Return the entry of the experiment that planned this fault."""
     entries = history.experiment.faults
-    if fault.number is not None:
+    if fault.number is not None:  # The number is the fault's index in the experiment.
         if fault.number < len(entries) and entries[fault.number].fault == fault.name:
             return _parse_plan(entries[fault.number])
         return None

@@ -23,6 +23,9 @@ FLOOD_START = "the start of the flood phase"
 STEADY_START = "the start of the steady phase"
 STEADY_END = "the end of the steady phase"
 
+FLOOD_PHASE_S_MIN = 1
+"""A shorter flood phase counts as none."""
+
 
 def name_first_fault(effects: Collection[str]) -> str:
     """Return what the clock calls its zero if a fault with these effects is injected first."""
@@ -49,7 +52,7 @@ class IncidentClock:
     def from_history(cls, history: History) -> Self:
         """Count from Kafka's last return, or else from the first fault."""
         times = RunTimes.from_history(history)
-        if times is None:
+        if times is None:  # The steady phase never ended.
             return cls(history.origin_s, STEADY_START)
 
         returned_s = broker_release_s(history, times)
@@ -61,9 +64,10 @@ class IncidentClock:
             if "injected" in fault.changes:
                 return cls(fault.injected_s, name_first_fault(fault.effects))
 
-        # A control has no fault. Its flood phase begins when Kafka returns in the other run.
+        # A run without a fault is the control for one with an outage. Its flood phase begins at
+        # the time at which Kafka returns in that other run.
         flood_s = history.phase_span_s("flood")
-        if flood_s and length_s(flood_s) >= 1:
+        if flood_s and length_s(flood_s) >= FLOOD_PHASE_S_MIN:
             return cls(flood_s[0], FLOOD_START)
         return cls(times.steady_end_s, STEADY_END)
 

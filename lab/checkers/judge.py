@@ -2,13 +2,16 @@
 
 Judging has four steps:
 
-1. Measure: check each link of the cascade, each limit, and the recovery.
+1. Measure: check each *link* (a step of the cascade, which fires or stays quiet), each *limit* (an
+   SLO, which is broken or kept), and the recovery.
 2. Doubt: ask whether something other than the experiment, such as a busy machine, could explain a
    result. Such a result becomes unknown.
 3. Describe: add the figures and the warnings, which do not change the answer.
-4. Compare the answer (held, deviated or unknown) with what the experiment expects.
+4. Compare the *answer* with what the experiment expects. The platform *held* its steady state, it
+   *deviated* from it, or that is unknown.
 
-A check that crashes costs only its own result, and counts as a doubt.
+A check that crashes costs only its own result, and counts as a doubt. Throughout this module,
+`times` is None if the run's steady phase never ended.
 """
 
 from collections.abc import Callable, Sequence
@@ -38,7 +41,7 @@ from lab.checkers.result import Link, LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s
 from lab.checkers.shippers import read_log_accounting, shipper_results
-from lab.checkers.sight import require_sight
+from lab.checkers.sight import without_unseen_claims
 from lab.checkers.time_lapse import measure_backlog
 from lab.checkers.verdict import DoubtResult, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.checkers.warnings import WARNINGS
@@ -139,7 +142,7 @@ def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult
         return [link.result("unknown", "the steady phase never ended") for link in LINKS.values()]
 
     results = [check_link(link, history, times) for link in LINKS.values() if link.check]
-    # Link 10 has no check of its own, because it is judged from the other results.
+    # The metastable link has no check of its own, because it is judged from the other results.
     last = _unless_crashed(metastable.LINK, lambda: metastable.check(history, times, results))
     return with_causes_and_lags(sorted([*results, last], key=lambda result: result.link))
 
@@ -149,20 +152,23 @@ def check_link(link: Link, history: History, times: RunTimes) -> LinkResult:
     check = link.check
     if check is None or not _has_probe(link, history):
         return link.result("unmeasured", "the run has no probe for it")
-    if link.series and not history.targets(link.series):
-        return link.result("unknown", f"its probe ran, but left no samples of {link.series}")
 
-    return _unless_crashed(link, lambda: require_sight(link, check(history, times), history, times))
+    series = link.needs_probe_for
+    if series is not None and not history.targets(series):
+        return link.result("unknown", f"its probe ran, but left no samples of {series}")
+
+    return _unless_crashed(
+        link, lambda: without_unseen_claims(link, check(history, times), history, times)
+    )
 
 
 def _has_probe(link: Link, history: History) -> bool:
     if link.number in history.experiment.unmeasured_links:
         return False
-    return not link.series or history.should_have(link.series)
+    return link.needs_probe_for is None or history.should_have(link.needs_probe_for)
 
 
 def _unless_crashed(link: Link, check: Callable[[], LinkResult]) -> LinkResult:
-    """Return the result of the check, or an unknown result if the check raises an error."""
     try:
         return check()
     except Exception as error:  # noqa: BLE001  # The verdict is unknown, and names the cause.
@@ -200,7 +206,6 @@ def _worst_answer(
 
 
 def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
-    """Return the run with the results and the answer that the doubts leave."""
     experiment = measured.history.experiment
     links = doubt_links(measured.links, doubts.results)
     limits = doubt_limits(measured.limits, doubts.results)
@@ -220,7 +225,6 @@ def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
 
 
 def _run_check(check: Check, run: MeasuredRun, crashes: Crashes) -> list[str]:
-    """Return the sentences of a check, or none if it crashed."""
     return crashes.attempt(lambda: list(check(run)), name=check.__name__) or []
 
 
@@ -285,16 +289,16 @@ def _collect_figures(
 
 
 def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
-    """Say whether the failure outlasted its cause, mostly by following link 10."""
-    link_10 = find_result(links, metastable.LINK_NUMBER)
+    """Say whether the failure outlasted its cause, mostly by following the metastable link."""
+    link = find_result(links, metastable.LINK_NUMBER)
     measured_links = [result.as_measured() for result in links]
     fired = metastable.fired_platform_links(measured_links)
 
-    is_lasting = None
-    reason = link_10.reason
-    if link_10.status == "fired":
+    is_lasting = None  # The verdict stores "unknown" as null.
+    reason = link.reason
+    if link.status == "fired":
         is_lasting = True
-    elif link_10.status == "quiet":
+    elif link.status == "quiet":
         # To rule out a lasting failure, the whole platform must have recovered, not just the links.
         recovery = measure_recovery(history, measured_links) if fired else None
         if recovery and recovery.status != "recovered":
@@ -305,6 +309,6 @@ def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metast
     return Metastable(
         verdict=is_lasting,
         reason=reason,
-        judged_at_s=link_10.evidence.get("judged_at_s"),
+        judged_at_s=link.evidence.get("judged_at_s"),
         recovered_at_s=latest_time_s([result.recovered_at_s for result in fired]),
     )

@@ -1,8 +1,8 @@
 """Returns the samples that a limit judges.
 
-A limit names a series. Many series are read as they are stored, but some are computed, and those of
-several targets may be combined. The computations are the same as for the summary of a run, so that
-a limit and the summary never disagree.
+A *limit* is an SLO on one series. Many series are read as they are stored, but some are computed,
+and those of several *targets*, such as nodes, may be combined. The computations are the same as for
+the summary of a run, so that a limit and the summary never disagree.
 """
 
 from collections import defaultdict
@@ -36,11 +36,9 @@ def limited_samples(
     series: SeriesDefinition, history: History, times: RunTimes, period_s: Period
 ) -> list[Sample]:
     """Return the samples of a period. Those of a counter are its increase since the begin."""
-    samples = _computed_samples(series.name, history, times, period_s)
-    if samples is None:
-        samples = _samples_by_definition(series, history, times)
+    samples = _read_or_compute(series, history, times, period_s)
 
-    # The links include the last moment of the run, and the summary of the requests does not.
+    # As in the rest of the verdict, the last moment of the run counts, except for requests.
     begin_s, end_s = period_s
     if end_s == times.end_s and series.origin != "requests":
         end_s += INCLUSIVE_END_S
@@ -51,15 +49,12 @@ def limited_samples(
     return in_period
 
 
-def _computed_samples(
-    name: str, history: History, times: RunTimes, period_s: Period
-) -> Sequence[Sample] | None:
-    """Compute a series that is not stored as such, or return None for any other series.
-
-    For a counter, each sample is one increase.
-    """
-    samples: Sequence[Sample] | None = None
-    match name:
+def _read_or_compute(
+    series: SeriesDefinition, history: History, times: RunTimes, period_s: Period
+) -> Sequence[Sample]:
+    """Return the samples of any series. For a counter, each sample is one increase."""
+    samples: Sequence[Sample]
+    match series.name:
         case "consul_p99_ms":
             samples = _consul_p99_ms(history, period_s)
         case "pod_log_backlog_bytes":
@@ -71,18 +66,19 @@ def _computed_samples(
             samples = [Sample(at_s, 1) for at_s in lost_at_s.values()]
         case "deploys_failed":
             deploys = deploys_failed.started_deploys(history)
-            samples = [Sample(deploy.at_s, deploy.value is None) for deploy in deploys]
+            samples = [Sample(deploy.at_s, 1 if deploy.value is None else 0) for deploy in deploys]
         case "requests_failed":
             samples = history.samples("requests_failed_ratio")
         case "vault_outage_s":
             samples = _vault_outages_s(history, times, period_s)
+        case _:
+            samples = _samples_by_definition(series, history, times)
     return samples
 
 
 def _samples_by_definition(
     series: SeriesDefinition, history: History, times: RunTimes
 ) -> Sequence[Sample]:
-    """Read a series in the way that the table of series prescribes."""
     if series.origin == "failover":
         return failover_samples(series.name, history, times.end_s)
     if series.is_counter:
@@ -102,9 +98,9 @@ def _consul_p99_ms(history: History, period_s: Period) -> list[Sample]:
     places = []
     for all_reads in (consul_slow.agent_reads(history), reads_at_servers(history)):
         reads = samples_between(all_reads, *period_s)
-        reads = with_timeouts_as_values(reads, TIMED_OUT_MS["consul_p99_ms"], refused=True)
+        reads = with_timeouts_as_values(reads, TIMED_OUT_MS["consul_p99_ms"], include_failures=True)
 
-        # In the first windows, a single slow read would be the p99.
+        # Skip the first windows, in which a single slow read would be the p99, but keep one.
         windows = list(sliding_windows(reads, consul_slow.READ_WINDOW_S))
         windows = windows[consul_slow.SLOW_READS_MIN - 1 :] or windows[-1:]
 
@@ -145,7 +141,7 @@ def _running_totals(increases: Sequence[Sample], series: SeriesDefinition) -> li
     total_by_target: defaultdict[str, float] = defaultdict(float)
     totals = []
     for increase in increases:
-        target = "" if series.targets == "sum" else increase.target
+        target = "all" if series.targets == "sum" else increase.target
         total_by_target[target] += increase.value or 0
         totals.append(Sample(increase.at_s, round(max(total_by_target.values()), 4)))
     return totals

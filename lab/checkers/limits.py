@@ -2,7 +2,11 @@
 
 A *limit* is an SLO: a minimum or a maximum for one series in one period of the run. It is kept or
 broken. If samples are missing, what was seen can still break a limit, but cannot keep it, so the
-limit is then unknown. `limit_samples.py` supplies the samples.
+limit is then unknown.
+
+The samples come from a history that is called the `source` here. It is the run's own history, or,
+for a limit on the users' requests, one that is made from these requests. A sample's *target* is
+what was measured, such as a node. `times` is None if the steady phase never ended.
 """
 
 from collections.abc import Sequence
@@ -36,6 +40,8 @@ from lab.history.history import History, Sample
 FAILED_WINDOW_S = 10
 """The maximum and the percentiles of `requests_failed_ratio` are taken over windows of this length.
 Chosen: it holds dozens of requests."""
+
+DIGITS_MAX = 12
 
 LimitStatus = Literal["kept", "broken", "unknown"]
 
@@ -121,7 +127,6 @@ def checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> 
 def _judge_limit(
     limit: Limit, history: History, times: RunTimes | None, source: History
 ) -> _Judgement:
-    """Judge one limit of the run in `history`. The limit's samples are in `source`."""
     period_s = checked_period_s(limit, history, times)
     if times is None or period_s is None:
         if limit.during:
@@ -150,20 +155,20 @@ def _judge_samples(
     limit: Limit, samples: Series, gap: str | None, history: History, source: History
 ) -> _Judgement:
     """Judge the samples. `gap` is a sentence about those that are missing, if any are."""
-    value, worst = measure_limit(limit, samples)
+    value, worst_sample = measure_limit(limit, samples)
     has_several_targets = len(source.targets(limit.definition.name)) > 1
-    target = worst.target if worst and has_several_targets else ""
+    target = worst_sample.target if worst_sample and has_several_targets else None
     reason = _describe_value(limit, value, target)
 
     # A counter may have reached its minimum while it was not measured.
-    could_reach_min = gap and limit.definition.is_counter and value < (limit.min or 0)
+    could_reach_min = gap is not None and _is_counter_below_min(limit, value)
     if limit.is_broken_by(value) and not could_reach_min:
-        breach_s = _first_breach_s(limit, samples) if worst else None
+        breach_s = _first_breach_s(limit, samples) if worst_sample else None
         if breach_s is not None:
             reason += f"; first at {IncidentClock.from_history(history).describe(breach_s)}"
         return _Judgement("broken", value, reason)
 
-    if gap:
+    if gap is not None:
         return _Judgement("unknown", value, gap)
     return _Judgement("kept", value, reason)
 
@@ -187,8 +192,9 @@ def _judge_total(limit: Limit, history: History, times: RunTimes) -> _Judgement:
 
 
 def _judge_failovers(limit: Limit, failovers: Series) -> _Judgement:
+    """Judge the durations of failovers. The sample of an unfinished failover has a reason."""
     value, _ = measure_limit(limit, failovers)
-    reason = _describe_value(limit, value, target="")
+    reason = _describe_value(limit, value, target=None)
 
     unfinished = sum(failover.reason is not None for failover in failovers)
     if not unfinished:
@@ -220,6 +226,8 @@ def measure_limit(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample
         value = fmean(values) if share is None else percentile(values, share)
         return value, None
 
+    # The lowest sample is the worst if it breaks the minimum, or if there is no maximum. A counter
+    # only rises, so its highest sample counts in either case.
     is_below_min = limit.min is not None and min(values) < limit.min
     is_lowest_worst = (limit.max is None or is_below_min) and not limit.definition.is_counter
     value = min(values) if is_lowest_worst else max(values)
@@ -245,7 +253,6 @@ def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
 
 
 def _stored_series(limit: Limit) -> Sequence[str]:
-    """Return the names of the stored series from which the limit's samples come."""
     return limit.definition.sources or [limit.definition.name]
 
 
@@ -266,7 +273,7 @@ def _describe_first_gap(
     limit: Limit, history: History, times: RunTimes, period_s: Period, source: History
 ) -> str | None:
     """Say which of the limit's series was not measured, as a whole or on one of its targets."""
-    if limit.definition.is_sparse:
+    if limit.definition.is_sparse:  # Such a series has no samples while all is well.
         return None
 
     # If the largest of the targets has only a minimum, any one target can prove that it was kept.
@@ -286,14 +293,16 @@ def _first_breach_s(limit: Limit, samples: Series) -> float | None:
         if sample.value is None:
             continue
         # A counter is below its minimum until it has counted up, which is no breach.
-        is_counting_up = limit.definition.is_counter and sample.value < (limit.min or 0)
-        if limit.is_broken_by(sample.value) and not is_counting_up:
+        if limit.is_broken_by(sample.value) and not _is_counter_below_min(limit, sample.value):
             return sample.at_s
     return None
 
 
-def _describe_value(limit: Limit, value: float, target: str) -> str:
-    """Return a sentence with the value and the bounds. It names the `target`, if there is one."""
+def _is_counter_below_min(limit: Limit, value: float) -> bool:
+    return limit.definition.is_counter and value < (limit.min or 0)
+
+
+def _describe_value(limit: Limit, value: float, target: str | None) -> str:
     figure = _format_measured(value, limit)
     if value >= unanswered_ms(limit.series):
         figure += " (no answer)"
@@ -311,7 +320,7 @@ def _format_measured(value: float, limit: Limit | LimitResult) -> str:
     bounds = [bound for bound in (limit.min, limit.max) if bound is not None]
     different_bounds = [bound for bound in bounds if bound != value]
 
-    for digits in range(3, 13):
+    for digits in range(3, DIGITS_MAX + 1):
         text = format_value(value, limit.series, digits)
         if all(text != format_value(bound, limit.series, digits) for bound in different_bounds):
             break

@@ -2,11 +2,11 @@
 
 The experiment limits each node with a CPU *cap*. A node has a *shortage* if it gets clearly less
 than its cap because other work fills the machine. A *stall* is a shortage of most app nodes at
-once. This module also measures steal time and the lab's own late samples. The doubts and the
-warnings decide what these figures mean for the verdict.
+once. This module also measures steal time and the lab's own late samples. What these figures mean
+for the verdict is decided in `doubts/machine.py` and `warnings.py`.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from statistics import fmean
 from typing import NamedTuple
 
@@ -61,8 +61,12 @@ class Stall(NamedTuple):
     description: str
 
 
+_Shortages = dict[Period, dict[str, str]]
+"""Maps a period to the nodes that had a shortage in it, each with a description."""
+
+
 def measure_lab_cost(history: History) -> LabCost:
-    """Read the lab's cost from the `lab` event. What that lacks is computed from the samples."""
+    """Read the lab's cost from the `lab` event, and compute any missing figure from the samples."""
     event = history.last_event("lab")
     recorded = event.fields if event else {}
 
@@ -93,13 +97,7 @@ def high_steal_share(history: History) -> float | None:
 def find_stalls(history: History) -> list[Stall]:
     """Return the periods in which the machine kept most app nodes short of CPU."""
     nodes = history.targets(WAIT_SERIES) or history.targets("cri_latency_ms")
-
-    # Find the shortages of single nodes, as {period: {node: description}}.
-    shortages: dict[Period, dict[str, str]] = {}
-    for node in nodes:
-        for begin_s, end_s in _suspect_periods_s(history, node):
-            if shortage := describe_shortage(history, node, end_s, end_s - begin_s):
-                shortages.setdefault((begin_s, end_s), {})[node] = shortage
+    shortages = _find_shortages(history, nodes)
 
     # Keep the periods that most nodes share. The first node by name serves as the example.
     shared_periods_s = []
@@ -116,8 +114,16 @@ def find_stalls(history: History) -> list[Stall]:
     return [Stall(period_s, description_at[period_s[0]]) for period_s in merged_s]
 
 
+def _find_shortages(history: History, nodes: Iterable[str]) -> _Shortages:
+    shortages: _Shortages = {}
+    for node in nodes:
+        for begin_s, end_s in _suspect_periods_s(history, node):
+            if shortage := describe_shortage(history, node, end_s, end_s - begin_s):
+                shortages.setdefault((begin_s, end_s), {})[node] = shortage
+    return shortages
+
+
 def _suspect_periods_s(history: History, node: str) -> list[Period]:
-    """Return the periods in which the node may have had a shortage."""
     if history.targets(WAIT_SERIES):
         waits = timed_values(history.samples(WAIT_SERIES, node))
         return [(at_s - STALL_S, at_s) for at_s, share in waits if share >= WAIT_SHARE_MIN]
@@ -133,8 +139,7 @@ def _suspect_periods_s(history: History, node: str) -> list[Period]:
     return periods_s
 
 
-def _shortages_during(shortages: dict[Period, dict[str, str]], period_s: Period) -> dict[str, str]:
-    """Return the shortage of each node that had one in this period."""
+def _shortages_during(shortages: _Shortages, period_s: Period) -> dict[str, str]:
     overlapping: dict[str, str] = {}
     for (begin_s, end_s), shortage_by_node in shortages.items():
         if begin_s < period_s[1] and period_s[0] < end_s:
@@ -144,14 +149,24 @@ def _shortages_during(shortages: dict[Period, dict[str, str]], period_s: Period)
 
 def shortage_end_s(history: History, node: str, period_s: Period, window_s: float) -> float:
     """Return until when, within the period, the node had a shortage without a break."""
-    end_s, latest_s = period_s
-    while end_s < latest_s and describe_shortage(history, node, end_s + CPU_INTERVAL_S, window_s):
-        end_s += CPU_INTERVAL_S
-    return end_s
+    begin_s, end_s = period_s
+
+    until_s = begin_s
+    while until_s < end_s and has_shortage(history, node, until_s + CPU_INTERVAL_S, window_s):
+        until_s += CPU_INTERVAL_S
+    return until_s
+
+
+def has_shortage(history: History, node: str, end_s: float, window_s: float) -> bool:
+    """Return whether the node had a shortage in the window before `end_s`."""
+    return describe_shortage(history, node, end_s, window_s) is not None
 
 
 def describe_shortage(history: History, node: str, end_s: float, window_s: float) -> str | None:
-    """Describe the node's shortage in the window before `end_s`, or return None if it had none."""
+    """Describe the node's shortage in the window before `end_s`, or return None if it had none.
+
+    The node must have competed for a core, and, if its use is known, have stayed below its cap.
+    """
     period_s = (end_s - window_s, end_s)
     machine_check = history.sizing.machine_check or MachineCheck()
     limits = machine_check.nodes.get(node, NodeLimits())

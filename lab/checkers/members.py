@@ -2,11 +2,13 @@
 
 Each Consul agent is a *member* of the pool. The history has one server's view of the pool: a
 `member_change` event for each change of state, and sampled counts such as `members_alive`. A
-member is *gone* if its state is failed or left. Link 5 and the figures of a run build on this file.
+member is *gone* if its state is failed or left. A departure is *planned* if a fault replaces the
+member's pod on purpose, and *orderly* if the member left gracefully or its pod was deleted.
 """
 
 import math
 from bisect import bisect_right
+from collections import deque
 from collections.abc import Iterator, Sequence
 from operator import attrgetter, itemgetter
 from statistics import median_low
@@ -40,13 +42,14 @@ def changes_with_causes(history: History) -> Iterator[tuple[Event, PodChange | N
     The end of a pod explains that its members are gone. The creation of a pod explains only the
     first join of each of its members.
     """
-    upcoming = find_pod_changes(history)[::-1]
+    upcoming = deque(find_pod_changes(history))
     latest_by_pod: dict[str, PodChange] = {}
     explained_joins: set[tuple[str, int]] = set()
 
     for event in history.events_of("member_change"):
-        while upcoming and upcoming[-1].event.seq < event.seq:
-            passed = upcoming.pop()
+        # Catch up with the changes of pods that came before this event.
+        while upcoming and upcoming[0].event.seq < event.seq:
+            passed = upcoming.popleft()
             latest_by_pod[passed.event["pod"]] = passed
 
         pod_change = latest_by_pod.get(pod_of_member(str(event["member"])))
@@ -94,10 +97,12 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
     The share exceeds 1 if the members' replacements were lost too.
     """
     pool_size = max(1, steady_pool_size(history, times))
-    left_counts = history.samples("members_left") or [Sample(0.0, 0.0)]
+    nobody_left = [Sample(at_s=0.0, value=0.0)]
+    left_counts = history.samples("members_left") or nobody_left
 
     shares = []
     for failed in history.samples("members_failed"):
+        # Pair the count of failed members with the latest count of those that left.
         until_s = failed.at_s + SAMPLE_TIME_TOLERANCE_S
         index = bisect_right(left_counts, until_s, key=attrgetter("at_s"))
         left = left_counts[index - 1].value if index else None
@@ -127,16 +132,17 @@ def lost_share(history: History, times: RunTimes) -> list[Sample]:
 
 
 def _count_orderly_departures(history: History, moments_s: Sequence[float]) -> list[int]:
-    """Count for each moment the members that left gracefully, or whose pod was deleted on purpose.
+    """Count for each moment the members that are gone after an orderly departure.
 
-    Such a member counts from one window after its departure until its next change. If a fault
-    planned its replacement, it counts at once. The count at a moment is the number of these periods
-    that have begun, minus the number that have ended.
+    Such a member counts from `CHURN_WINDOW_S` after its departure, or at once if that was planned,
+    until its next change. The count at a moment is the number of these periods that have begun,
+    minus the number that have ended.
     """
     begins_s = []
     ends_s = []
     counted_from_s: dict[str, float] = {}
     for event, pod_change in changes_with_causes(history):
+        # Any change of the member ends its period, if that has begun.
         member = event["member"]
         begin_s = counted_from_s.pop(member, math.inf)
         if begin_s <= event.at_s:

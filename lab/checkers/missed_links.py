@@ -1,5 +1,7 @@
 """Explains why an expected link stayed quiet, and names the setting to change.
 
+A *link* is one step of the cascade, and is *quiet* if that step did not happen. The cascade begins
+with the *flood*, in which the pods' sidecars send the logs that piled up during Kafka's outage.
 Each function in `_EXPLANATIONS` looks for one known cause, such as a flood that was too short. If
 none applies, the link gets its general `ADVICE`.
 """
@@ -10,37 +12,47 @@ from statistics import median
 
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import log_flood
+from lab.checkers.links.link_numbers import (
+    CONSUL_LINK,
+    EVICTION_LINK,
+    FLOOD_LINK,
+    GOSSIP_LINK,
+    KAFKA_LINK,
+    NODE_LOSS_LINK,
+    STARVATION_LINK,
+)
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
 from lab.checkers.result import LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_mean
 from lab.checkers.speed import UNPLANNED_FLOOD_S, planned_flood_s
+from lab.experiments.links import METASTABLE_LINK
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.history import History
 
 SHORT_FLOOD_SHARE = 0.7
-"""A flood is too short below this share of the length that the sizing aims for. It lasts until the
-last sidecar has caught up."""
+"""A flood is too short below this share of its planned length. It lasts until the last sidecar has
+caught up."""
 SAFE_SYSTEM_CPU_SHARE = 1 / 3
 """A node is rarely lost if its kubelet and runtime keep more than this share of their CPU."""
 LATE_LOSS_GRACE_PERIODS = 3
 """A node that starves from the start of the flood is lost after one or two grace periods."""
 
-LINKS_OF_LOST_NODES = range(2, 11)
+LINKS_OF_LOST_NODES = range(STARVATION_LINK, METASTABLE_LINK + 1)
 """These links fire only if the flood starves nodes."""
-LINKS_OF_RETURNING_NODES = range(5, 11)
+LINKS_OF_RETURNING_NODES = range(GOSSIP_LINK, METASTABLE_LINK + 1)
 """These links fire when the lost nodes return and end their pods."""
 
 MORE_LOAD_ON_CONSUL = "raise workload.watches, or lower shape.consul_cap_multiple"
 ADVICE = {
-    0: "lengthen the fault of Kafka with outage_s",
-    1: "raise outage_s or workload.backlog_s",
-    2: "lower shape.cap_multiple, or lengthen the fault",
-    3: "lower shape.cap_multiple or shape.node_grace_period_s",
-    4: "check kubernetes.evict_pods, or lengthen the fault",
-    5: "raise workload.pods, so that more agents leave at once",
-    **dict.fromkeys(range(6, 10), MORE_LOAD_ON_CONSUL),
-    10: "lower metastable_after_s, or raise workload.watches",
+    KAFKA_LINK: "lengthen the fault of Kafka with outage_s",
+    FLOOD_LINK: "raise outage_s or workload.backlog_s",
+    STARVATION_LINK: "lower shape.cap_multiple, or lengthen the fault",
+    NODE_LOSS_LINK: "lower shape.cap_multiple or shape.node_grace_period_s",
+    EVICTION_LINK: "check kubernetes.evict_pods, or lengthen the fault",
+    GOSSIP_LINK: "raise workload.pods, so that more agents leave at once",
+    **dict.fromkeys(range(CONSUL_LINK, METASTABLE_LINK), MORE_LOAD_ON_CONSUL),
+    METASTABLE_LINK: "lower metastable_after_s, or raise workload.watches",
 }
 """What to try for each link, if the run shows no more specific cause."""
 
@@ -59,7 +71,7 @@ def explain_missed_links(run: MeasuredRun) -> list[str]:
             continue
 
         if run.answer == "unknown":
-            # Advice would be premature, because the run's doubt has to be removed first.
+            # Advice would be premature, because the run first has to give a clear answer.
             reason = result.reason
         else:
             reason = _reason_with_advice(run, result)
@@ -96,7 +108,7 @@ def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None
 
 
 def _flood_was_short(run: MeasuredRun, link: int) -> str | None:
-    drained_s = find_result(run.links, log_flood.LINK.number).recovered_at_s
+    drained_s = find_result(run.links, FLOOD_LINK).recovered_at_s
     returned_s = log_flood.broker_release_s(run.history, run.times)
     if link not in LINKS_OF_LOST_NODES or drained_s is None or returned_s is None:
         return None
@@ -143,9 +155,9 @@ def _nodes_never_returned(run: MeasuredRun, link: int) -> str | None:
 
 
 def _earlier_link_was_quiet(run: MeasuredRun, link: int) -> str | None:
-    """Refer to a quiet link up to the eviction of pods, because all later links need those."""
+    """Blame an earlier quiet link, if it is one that all later links depend on."""
     first_quiet = run.missed_links[0]
-    if first_quiet < min(link, LINKS_OF_RETURNING_NODES.start):
+    if first_quiet < link and first_quiet <= EVICTION_LINK:
         return f"link {first_quiet} before it stayed quiet too"
     return None
 

@@ -1,7 +1,8 @@
 """Judges whether the failure spread through the gossip pool to a neighbour.
 
 A *neighbour* is a further cluster without faults. Its samples and events are in the run's history
-under a prefix. Without that prefix, the checks of the first cluster's links can judge them.
+under a prefix. Once that is removed, the checks for the first cluster can judge them. Each check is
+for one *link*, a step of the cascade, which *fires* if that step happened.
 
 The neighbour is *poisoned* if its nodes stay healthy, but its agents see the pool churn or answer
 slowly. If one of its own nodes fails, the trouble of its agents proves nothing about the pool.
@@ -17,7 +18,7 @@ from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_no
 from lab.checkers.pool import Pool, measure_pool_recovery
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.sight import require_sight
+from lab.checkers.sight import without_unseen_claims
 from lab.experiments.neighbour import NAME_PREFIX, ObservedState, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
@@ -60,7 +61,7 @@ def _judge_cluster(
 ) -> NeighbourVerdict:
     neighbour = neighbour_history(history, number)
     results = [
-        require_sight(link, link.check(neighbour, times), neighbour, times)
+        without_unseen_claims(link, link.check(neighbour, times), neighbour, times)
         for link in NODE_LINKS + POOL_LINKS
         if link.check
     ]
@@ -82,6 +83,7 @@ def neighbour_history(history: History, number: int = 1) -> History:
     prefix = series_prefix(number)
     probes = [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]
 
+    # The first event is made up, and tells the checks which probes the neighbour had.
     events = [Event(seq=-1, at_s=0.0, kind="probes", cause=None, fields={"names": probes})]
     for event in history.events:
         if event.kind == "sample":

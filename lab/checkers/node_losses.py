@@ -113,9 +113,14 @@ class _MoveTracker:
 
     def observe_pod(self, event: Event) -> None:
         pod = event["pod"]
-        change = event["change"]
         node = event.get("node") or ""
 
+        self._follow_replacement(pod, node, event)
+        if event.at_s >= self._upcoming_evictions_s.get(pod, math.inf):
+            self._record_eviction(pod, node, event.at_s)
+
+    def _follow_replacement(self, pod: str, node: str, event: Event) -> None:
+        change = event["change"]
         if change == "created" and self._awaiting_replacement:
             replacement = Replacement(event.at_s)
             self._awaiting_replacement.popleft().replacements.append(replacement)
@@ -129,11 +134,11 @@ class _MoveTracker:
         if pod in self._unready and change == "running":
             self._unready.pop(pod).ready_at_s = event.at_s
 
-        if event.at_s >= self._upcoming_evictions_s.get(pod, math.inf):
-            del self._upcoming_evictions_s[pod]
-            if loss := self._latest_loss.get(node):
-                loss.evicted_at_s.append(event.at_s)
-                self._awaiting_replacement.append(loss)
+    def _record_eviction(self, pod: str, node: str, at_s: float) -> None:
+        del self._upcoming_evictions_s[pod]
+        if loss := self._latest_loss.get(node):
+            loss.evicted_at_s.append(at_s)
+            self._awaiting_replacement.append(loss)
 
     def _record_placement(self, replacement: Replacement, node: str, event: Event) -> None:
         replacement.node = node
@@ -145,9 +150,9 @@ class _MoveTracker:
 
         loss = self._latest_loss.get(node)
         if loss and replacement.scheduled_at_s < loss.at_s:
-            loss.received.append(replacement)
+            loss.received.append(replacement)  # The pod had arrived before the node was lost.
         elif node in self._not_ready:
             # The scheduler only avoids a lost node once that node has its taint.
             replacement.went_to_lost_node = True
         else:
-            self._received[node].append(replacement)
+            self._received[node].append(replacement)  # The node's next loss takes these over.

@@ -1,8 +1,8 @@
 """Dates the onset of a problem from the requests that show it.
 
-A sample has the time of the probe's tick that collected it, which can be a whole time-out after the
-request began. Dating a link by that time could put an effect before its cause. So a request *turns
-bad* at the moment at which it passes its threshold or fails, whichever comes first.
+A sample has the time of the *tick*, the call of the probe that collected it. That can be a whole
+time-out after the request began, and could put an effect before its cause. So a request *turns bad*
+at the moment at which it passes its threshold or fails, whichever comes first.
 """
 
 import math
@@ -20,8 +20,9 @@ def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
 
     Args:
         request: a slow or failed request. Its value is its duration in ms, or None if unknown.
-        threshold_ms: the duration from which a request counts as slow.
+        threshold_ms: the duration from which a request counts as slow. By default, none does.
     """
+    # Only a request that spans several ticks has its start recorded.
     if request.started_s is not None and request.ended_s is not None:
         return round(min(request.started_s + threshold_ms / 1000, request.ended_s), 4)
     if request.value is None:
@@ -35,7 +36,7 @@ def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
 
 
 def episode_onset_s(bad_moments_s: Iterable[float], confirmed_s: float) -> float:
-    """Walk back from `confirmed_s` over the bad moments, and return the first one after a gap."""
+    """Return the first bad moment of the episode that reaches up to `confirmed_s`."""
     onset_s = confirmed_s
     for at_s in sorted(bad_moments_s, reverse=True):
         if onset_s - EPISODE_GAP_S_MAX <= at_s < onset_s:

@@ -1,15 +1,15 @@
 """Finds the cause of each fired link, and checks that the links fired in order of cause.
 
-The chain branches: starved nodes slow down their agents at once, and again later, when Kubernetes
-moves the pods. So a link is in order if one of its causes fired before it. Not all links with a
-lower number need to have fired first.
+A *link* is one numbered step of the cascade, and *fires* if that step happened. The chain branches:
+starved nodes slow down their agents at once, and again later, when Kubernetes moves the pods. So a
+link is in order if one of its causes fired before it, whatever the other links did.
 """
 
 import math
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
-from lab.checkers.links import broker_away, pods_evicted
+from lab.checkers.links.link_numbers import DEPLOY_LINK, EVICTION_LINK, GOSSIP_LINK, KAFKA_LINK
 from lab.checkers.links.table import LINKS
 from lab.checkers.result import LinkResult
 from lab.core.formatting import join_with_and
@@ -19,8 +19,8 @@ ORDER_TOLERANCE_S = 5.0
 AFTEREFFECT_S_MAX = 60.0
 """A link can cause another one until this long after it has recovered. Chosen: a starved node is
 lost after at most 50 s."""
-LINKS_AFTER_EVICTIONS = range(5, 10)
-"""In the recorded run of `cascade`, these links follow the evictions of link 4."""
+LINKS_AFTER_EVICTIONS = range(GOSSIP_LINK, DEPLOY_LINK + 1)
+"""In the recorded run of `cascade`, these links follow the first eviction."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
@@ -30,7 +30,7 @@ def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
 
 
 def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult]) -> LinkResult:
-    """Choose the first candidate that had already fired, and was not long over."""
+    """Add the first possible cause that had fired before the link, and was not long over."""
     at_s = result.fired_at_s
     if at_s is None:
         return result
@@ -42,16 +42,17 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
         if cause is None or cause.fired_at_s is None:
             continue
 
-        # A time-lapse fills the backlog before the probe has noticed that Kafka is away.
-        tolerance_s = ORDER_TOLERANCE_S if number == broker_away.LINK.number else 0.0
+        # To imitate a long outage, the pods fill the backlog at once, which can be before the probe
+        # has noticed that Kafka is away.
+        tolerance_s = ORDER_TOLERANCE_S if number == KAFKA_LINK else 0.0
         if cause.fired_at_s > at_s + tolerance_s:
             continue
         if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < at_s:
             continue
 
         # Logs that wait for Kafka harm nothing until it is back, so the lag counts from the flood.
-        flood_s = cause.evidence.get("flood_at_s", math.inf)
-        since_s = flood_s if flood_s <= at_s else cause.fired_at_s
+        flood_s = cause.evidence.get("flood_at_s")
+        since_s = flood_s if flood_s is not None and flood_s <= at_s else cause.fired_at_s
         lag_s = round(max(0.0, at_s - since_s), 3)
         return result.model_copy(update={"after": number, "lag_s": lag_s})
     return result
@@ -85,8 +86,8 @@ def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
 def simulated_order_warnings(results: Sequence[LinkResult]) -> list[str]:
     """Warn if a simulated outage of Kafka fired its links in another order than containers do."""
     fired_at_s = _firing_times_s(results)
-    eviction_s = fired_at_s.get(pods_evicted.LINK.number)
-    if broker_away.LINK.number not in fired_at_s or eviction_s is None:
+    eviction_s = fired_at_s.get(EVICTION_LINK)
+    if KAFKA_LINK not in fired_at_s or eviction_s is None:
         return []
 
     early = [link for link in LINKS_AFTER_EVICTIONS if fired_at_s.get(link, math.inf) < eviction_s]

@@ -1,16 +1,16 @@
-"""Defines periods of time on the run clock, and how they are joined and cut."""
+"""Defines periods of time within a run, and how they are joined and cut."""
 
 from collections.abc import Collection
 
 Period = tuple[float, float]
-"""A begin and an end, in seconds on the run clock. What never ended has an infinite end."""
+"""A begin and an end, in seconds since the run began. What never ended has an infinite end."""
 
 
 def merge_periods(periods_s: Collection[Period], gap_s: float = 0.0) -> list[Period]:
     """Return the periods in order of time, and join those that are at most `gap_s` apart."""
     merged: list[Period] = []
     for begin_s, end_s in sorted(periods_s):
-        if merged and begin_s <= merged[-1][1] + gap_s:
+        if merged and begin_s <= merged[-1][1] + gap_s:  # It reaches the end of the last period.
             last_begin_s, last_end_s = merged[-1]
             merged[-1] = (last_begin_s, max(last_end_s, end_s))
         else:
@@ -31,6 +31,7 @@ def subtract_periods(period_s: Period, holes_s: Collection[Period]) -> list[Peri
         begin_s = max(begin_s, hole_end_s)
     parts_s.append((begin_s, end_s))
 
+    # Holes that overlap, or that lie outside the period, have left empty parts.
     return [(first_s, last_s) for first_s, last_s in parts_s if first_s < last_s]
 
 

@@ -2,8 +2,8 @@
 
 A *phantom* is a dead member that the pool lists as alive again. A *false positive* is a running
 member that the pool marks as failed. The pool is *calm* once both its changes and its false
-positives are as rare as in the steady phase. These figures compare variants, such as versions of
-Consul or sizes of the pool, and do not affect the links.
+positives are as rare as in the steady phase. These figures compare runs, such as those with two
+versions of Consul, and do not affect the verdict.
 """
 
 from collections import Counter
@@ -172,7 +172,10 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
 
 
 def _returned_members(history: History, period_s: Period) -> tuple[list[str], list[str]]:
-    """Name the member of each return in the period, in two lists: the phantoms, and the rest."""
+    """Name the members that came back in the period, once for each return.
+
+    The first list has the phantoms, and the second the members that may have been running.
+    """
     gone: set[str] = set()
     deleted_pods: set[str] = set()
     newest_generation: dict[tuple[str, int], int] = {}
@@ -191,6 +194,7 @@ def _returned_members(history: History, period_s: Period) -> tuple[list[str], li
             gone.add(name)
             continue
 
+        # A killed agent's replacement has the same slot in its pod, and a higher generation.
         slot = (member.pod, member.slot)
         newest_generation[slot] = max(member.generation, newest_generation.get(slot, 0))
         if name in gone and period_s[0] <= event.at_s <= period_s[1]:
@@ -204,7 +208,7 @@ def _returned_members(history: History, period_s: Period) -> tuple[list[str], li
 
 
 def _is_dead(change: Event, *, seems_dead: bool) -> bool:
-    """Return whether the member had no running process. Without that record, signs decide."""
+    """Return whether the member had no process, or `seems_dead` if that was not recorded."""
     is_living = change.get("living")
     return seems_dead if is_living is None else not is_living
 
@@ -216,6 +220,7 @@ def _unstable_for_s(history: History, times: RunTimes, last_kill_s: float) -> fl
     if not alive or not pool_size:
         return None
 
+    # The signs are many changes, many false positives, and too few members.
     unstable_at_s = _high_churn_moments_s(history, times, last_kill_s)
 
     false_positives = history.samples(SERVER_FP_SERIES)

@@ -1,7 +1,8 @@
 """Measures what a quota on Kafka's producers cost.
 
-A quota protects the nodes by slowing down the flood, so the logs arrive later. The result says how
-long the broker throttled the producers, and how long the backlog took, or would take, to drain.
+After an outage of Kafka, the shippers send their *backlog* of logs all at once. A quota protects
+the nodes by slowing down this *flood*, so the logs arrive later. The result says how long the
+broker throttled the producers, and how long the backlog took, or would take, to drain.
 """
 
 from collections.abc import Sequence
@@ -9,10 +10,11 @@ from collections.abc import Sequence
 from pydantic import Field
 
 from lab.checkers.links import log_flood
+from lab.checkers.links.link_numbers import FLOOD_LINK
 from lab.checkers.periods import Period, length_s
 from lab.checkers.result import LinkResult, VerdictPart, find_result
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import fit_line, samples_between, timed_values
+from lab.checkers.series import covered_time_s, fit_line, samples_between, timed_values
 from lab.history.history import History
 
 THROTTLE_GAP_S_MAX = 15.0
@@ -63,7 +65,8 @@ def measure_quota(
     periods_s = _throttled_periods_s(delays, times.end_s)
     ends_throttled = any(times.end_s - end_s <= THROTTLE_GAP_S_MAX for _, end_s in periods_s)
 
-    flood = find_result(links, log_flood.LINK.number)
+    # The check of the flood "fired" if there was a backlog, and "recovered" once that had drained.
+    flood = find_result(links, FLOOD_LINK)
     returned_s = log_flood.flood_at_s(history, times) or times.from_release_s
     is_behind = flood.status == "fired" and flood.recovered_at_s is None
     catch_up_s = None
@@ -105,7 +108,7 @@ def _estimate_catch_up_s(history: History, times: RunTimes, returned_s: float) -
     undisturbed_s = max(returned_s, times.flood_end_s or 0.0)
     from_s = (undisturbed_s + times.end_s) / 2
     sizes = timed_values(samples_between(log_flood.total_backlog(history), from_s, times.end_s))
-    if not sizes or sizes[-1][0] - sizes[0][0] < TREND_S_MIN:
+    if covered_time_s(sizes) < TREND_S_MIN:
         return None
 
     trend = fit_line(sizes)

@@ -1,9 +1,9 @@
 """Judges whether and when the platform recovered, counted from the operator's first action.
 
 The platform has recovered once no *problem* has been present for `recovery_stable_s`. That means:
-the faults are healed, all shed load is back, every link from 3 on is in its steady range, all nodes
-are Ready, all pods run, none is terminating, and Consul's servers answer. The runner applies the
-same conditions to end a run early.
+the faults are healed, all shed load is back, all nodes are Ready, all pods run, none is
+terminating, and Consul's servers answer. Each step of the cascade (*link*) from the loss of nodes
+on must also be back in its steady range. The runner applies the same conditions to end a run early.
 """
 
 import math
@@ -13,7 +13,7 @@ from typing import Literal, NamedTuple
 from pydantic import Field
 
 from lab.checkers.actions import ActionResult, action_results
-from lab.checkers.links import broker_away
+from lab.checkers.links.link_numbers import KAFKA_LINK
 from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
 from lab.checkers.requests import count_failed, requests_of_users
 from lab.checkers.result import LinkResult, VerdictPart
@@ -97,7 +97,7 @@ def judge_recovery(
     requests: Sequence[LoadRequest] | None,
     lost_lines: int | None,
 ) -> Recovery | None:
-    """Return the recovery if the run has a runbook, was held, or ended early."""
+    """Return the recovery if the run has a runbook, waited for actions by hand, or ended early."""
     if history.experiment.runbook or history.experiment.hold or _ended_early(history):
         return measure_recovery(history, links, requests, lost_lines)
     return None
@@ -136,7 +136,7 @@ def measure_recovery(
     link_recoveries = [
         LinkRecovery(link=link.link, title=link.title, after_s=elapsed_s(link.recovered_at_s))
         for link in fired
-        if link.link not in (broker_away.LINK.number, METASTABLE_LINK)
+        if link.link not in (KAFKA_LINK, METASTABLE_LINK)
     ]
     return Recovery(
         status=status,
@@ -178,7 +178,7 @@ def _status_and_reason(
 
 
 def recovered_at_s(conditions: Conditions, end_s: float, stable_s: float) -> float | None:
-    """Return since when all problems have been absent, if that is `stable_s` before `end_s`."""
+    """Return since when all problems have been absent, if that has lasted for `stable_s`."""
     since_s = max(math.inf if at_s is None else at_s for at_s in conditions.values())
     return since_s if end_s - since_s >= stable_s else None
 
@@ -191,7 +191,7 @@ def all_conditions(
 
 
 def platform_conditions(history: History, times: RunTimes) -> Conditions:
-    """Return the conditions that need no judgement of the links, which takes much longer."""
+    """Return the conditions that are quick to check, because they need no results of links."""
     faults_over_s = times.from_release_s if history.phase_span_s("recovery") else None
     conditions = {Problem("the faults were not over"): faults_over_s}
 
@@ -212,6 +212,7 @@ def platform_conditions(history: History, times: RunTimes) -> Conditions:
             steady_tail = trailing_samples(later, times.steady_end_s, is_steady)
             conditions[Problem(clause)] = steady_tail[0].at_s if steady_tail else None
 
+    # The fired links only explain why an action never started, which does not matter here.
     for action in action_results(history, fired_at_s={}):
         sheds_load = issubclass(OPERATOR_ACTIONS.get(action.action, object), LoadShedding)
         if sheds_load and action.started_at_s is not None:
@@ -220,7 +221,7 @@ def platform_conditions(history: History, times: RunTimes) -> Conditions:
 
 
 def link_conditions(links: Sequence[LinkResult]) -> Conditions:
-    """Return a condition for each link from 3 on that has fired, or was not measured at the end."""
+    """Return a condition for each platform link that has fired, or was not measured at the end."""
     conditions: dict[Problem, float | None] = {}
     for link in links:
         if link.link not in LINKS_THAT_MUST_RECOVER:

@@ -1,9 +1,9 @@
-"""Summarizes the requests of the load generator, and offers them to the limits as samples.
+"""Summarizes the requests of the load generator, and converts them to samples for the SLOs.
 
 The figures come from the raw requests, because the load generator rounds its own percentiles. The
-*users' requests* are the page requests of every load profile, without those of the synthetic log
-burst. All figures, limits and exports count these. A request that fails or gets no answer counts
-with the time-out.
+*users' requests* are all page requests, without those that only make the app write a burst of
+logs. All figures, SLOs and exports count these. A request that fails or gets no answer counts with
+the time-out.
 """
 
 from collections.abc import Iterator, Sequence
@@ -113,8 +113,9 @@ def requests_as_samples(requests: Sequence[LoadRequest]) -> Iterator[Event]:
         shared = {"target": "users", "reason": "no answer" if request.failed else None}
         latency = {"series": "request_latency_ms", "value": request.waited_ms, **shared}
         failure = {"series": "requests_failed_ratio", "value": float(request.failed), **shared}
-        yield Event(-1, request.at_s, "sample", None, latency)
-        yield Event(-1, request.at_s, "sample", None, failure)
+        for fields in (latency, failure):
+            # These events are in no stored history, so they have no sequence number.
+            yield Event(seq=-1, at_s=request.at_s, kind="sample", cause=None, fields=fields)
 
 
 def requests_as_history(requests: Sequence[LoadRequest] | None) -> History:

@@ -1,8 +1,9 @@
 """Defines a link of the cascade, and the result of its check.
 
-A `Link` declares one step of the failure. Its check returns a `LinkResult`, which is stored in
-verdict.json. The *measure* of a link is its main figure, such as the age of a lease, and its
-*evidence* holds further figures that explain the result.
+A `Link` declares one step of the failure, such as "nodes become NotReady". It *fires* if that step
+happened, and is *quiet* otherwise. Its check returns a `LinkResult`, which goes into verdict.json.
+The *measure* of a link is its main figure, such as the age of a lease, and its *evidence* holds
+further figures. A *doubt* is something other than the experiment that could explain the result.
 """
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
@@ -100,46 +101,49 @@ def find_result(results: Iterable[LinkResult], number: int) -> LinkResult:
     return next(result for result in results if result.link == number)
 
 
+SampleTest = Callable[[Event, LinkResult], bool]
+"""Tells whether a sample shows the failure that the link's result reports."""
+
+
 def _title_and_reason(result: LinkResult, _: RunTimes) -> str:
     return f"{result.title} ({result.reason})"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link:
-    """Declares one link of the cascade.
+    """Declares one link of the cascade: its names, how it is judged, and how it is reported."""
 
-    Args:
-        number: identifies the link in experiment files, verdicts and exports.
-        title: its name in verdicts and reports.
-        short: its name in the live view, of at most 10 characters.
-        measure: what the steady range and the peak measure, in words.
-        unit: the unit of the measure.
-        causes: the links that can cause it. A result's evidence `explained_by` can narrow them.
-        series: a run without a probe for this series leaves the link unmeasured, which does not
-            affect the verdict. It is empty if every run measures the link.
-        sources: the series that must have no gaps for the link to be quiet. The first is that of
-            the measure, and a run may lack the others.
-        used_samples: returns the samples of the first source, if the link leaves some out.
-        shown_by: the kinds of events, or the series, that `lab why` shows as proof that it fired.
-        shown_if: the same for series of which only some samples are proof, with a test for those.
-        check: judges a history. It is None for link 10, which is judged from the other links.
-        describe: says what happened if the link fired, for the summary of a run. It is None if the
-            summary begins or ends with the link.
-    """
-
+    # What the link is called
     number: int
     title: str
     short: str
+    """The title for the live view, of at most 10 characters."""
     measure: str
+    """The main figure in words, such as "nodes that are not Ready"."""
     unit: str
-    causes: Collection[int]
-    series: str = ""
-    sources: Sequence[str] = ()
-    used_samples: Callable[[History], Sequence[Sample]] | None = None
-    shown_by: Collection[str] = ()
-    shown_if: Mapping[str, Callable[[Event, LinkResult], bool]] = field(default_factory=dict)
+
+    # How it is judged
     check: Callable[[History, RunTimes], LinkResult] | None
+    """Only the metastable link has no check, because it is judged from the other links' results."""
+    causes: Collection[int]
+    """The numbers of the links that can cause this one."""
+    needs_probe_for: str | None = None
+    """A series that not every run records. In a run without its probe, the link is unmeasured."""
+    sources: Sequence[str] = ()
+    """The series that the check reads, beginning with that of the measure. A gap in one of them
+    could hide a failure, and so makes a quiet link unknown."""
+    used_samples: Callable[[History], Sequence[Sample]] | None = None
+    """If the check ignores some samples of its first source, this returns the rest. The ignored
+    samples then count as gaps."""
+
+    # How a fired link is reported
+    shown_by: Collection[str] = ()
+    """The series or kinds of events from which `lab why` quotes an event as proof."""
+    shown_if: Mapping[str, SampleTest] = field(default_factory=dict)
+    """More series for `lab why`, each with a test by which it prefers the bad samples."""
     describe: Callable[[LinkResult, RunTimes], str] | None = _title_and_reason
+    """Returns the link's clause in a run's summary. None leaves the link out of these clauses, as
+    for Kafka's outage, with which the summary begins anyway."""
 
     def result(self, status: Status, reason: str, **fields: Any) -> LinkResult:
         """Return a result with the link's title, measure and unit, and any further fields."""

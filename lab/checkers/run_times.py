@@ -18,12 +18,13 @@ host, the load generator needs 12 s until its first request."""
 
 @dataclass(frozen=True, slots=True)
 class RunTimes:
-    """Holds the main moments of a run, in seconds on the run clock.
+    """Holds the main moments of a run, in seconds since its history was opened.
 
     Args:
         begin_s: the start of the steady phase.
-        settled_s: the load has settled and the nodes are sized. The steady range begins here.
-        steady_end_s: the end of the steady phase. No link fires before it.
+        settled_s: the load has settled and the nodes have their CPU limits. The steady range
+            begins here.
+        steady_end_s: the end of the steady phase. Earlier events are not judged.
         release_s: the heal of the last fault, if there was one.
         flood_end_s: the planned end of the flood phase, if there was one.
             `log_flood.flood_period_s` has the measured end.
@@ -74,7 +75,7 @@ class RunTimes:
         return [event for event in history.events_of(kind) if self.is_judged(event.at_s)]
 
     def firing_time_s(self, onset_s: float) -> float:
-        """Return when a problem with this onset fires its link: not within the steady phase."""
+        """Return the time to report for a problem: its onset, but not within the steady phase."""
         return round(max(onset_s, self.steady_end_s), 4)
 
 
@@ -84,6 +85,7 @@ def settled_at_s(begin_s: float, end_s: float) -> float:
 
 
 def _last_heal_s(history: History) -> float | None:
+    """Return when the runner began its last release step, or else when the last fault healed."""
     releases = [step for step in history.events_of("step") if step.get("step") == "release"]
     releases_s = [step.at_s for step in releases if step.get("state") != "end"]
     if releases_s:

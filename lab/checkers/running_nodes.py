@@ -16,7 +16,7 @@ LEASE_S = 8.0
 def samples_of_running_nodes(history: History, series: str) -> Series:
     """Return the samples of a series, except those of a stopped node until it is back.
 
-    Lease gaps are also corrected for jumps of the machine's clock.
+    The ages of the leases (`lease_gap_s`) are also corrected for jumps of the machine's clock.
     """
     samples = lease_gaps(history) if series == "lease_gap_s" else history.samples(series)
 
@@ -31,6 +31,6 @@ def _is_of_stopped_node(sample: Sample, stop: PlannedLoss) -> bool:
 
     end_s = stop.excused_until_s
     if not stop.survivors:
-        # All stopped nodes were NotReady, so they get one more lease after their return.
+        # No stopped node stayed Ready. After their return, they get one lease duration to settle.
         end_s = max(end_s, stop.ready_s + LEASE_S)
     return stop.fault.opened_s <= sample.at_s < end_s

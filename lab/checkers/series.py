@@ -1,7 +1,8 @@
 """Selects samples, and computes percentiles, ranges, durations and recoveries from them.
 
 A *sample* is one value of a probe, and its *target* is what was measured, such as a node. A sample
-without a value is *missing*. It stays missing here, and never counts as zero or as healthy.
+without a value is *missing*. It stays missing here, and never counts as zero or as healthy. The
+*steady phase* is the time before the first fault, and shows what is normal.
 """
 
 import math
@@ -23,7 +24,7 @@ from lab.history.history import History, Sample
 STEADY_SAMPLES_MIN = 5
 """A steady range needs this many samples. With fewer, one outlier has too much weight."""
 MISSING_SHARE_MAX = 0.5
-"""A link can be quiet only if at most this share of its later samples is missing."""
+"""With a larger share of missing samples, a series cannot prove that all was well."""
 RECOVERY_SAMPLES = 3
 """A recovery needs this many good samples. One may be chance, and more would miss a late one."""
 INCLUSIVE_END_S = 1e-6
@@ -58,26 +59,26 @@ def attempted_samples(history: History, name: str) -> list[Sample]:
 def latencies_ms(history: History, name: str) -> list[Sample]:
     """Return a series of requests, in which one without an answer has its probe's time-out."""
     requests = attempted_samples(history, name)
-    return with_timeouts_as_values(requests, TIMED_OUT_MS[name], refused=True)
+    return with_timeouts_as_values(requests, TIMED_OUT_MS[name], include_failures=True)
 
 
 def with_timeouts_as_values(
-    points: Iterable[Sample], timeout_ms: float, *, refused: bool = False
+    points: Iterable[Sample], timeout_ms: float, *, include_failures: bool = False
 ) -> list[Sample]:
     """Give timed-out requests their time-out as the value, because they took at least as long.
 
     Args:
         points: the requests, with their latencies in ms.
         timeout_ms: the probe's time-out, for a sample that does not have its own.
-        refused: also give the time-out to requests that failed at once, so that failures cannot
-            improve a latency figure.
+        include_failures: also give the time-out to requests that failed at once, so that failures
+            cannot improve a latency figure.
     """
     requests = []
     for request in points:
         if request.timed_out:
             waited_ms = request.timeout_s * 1000 if request.timeout_s else timeout_ms
             requests.append(replace(request, value=waited_ms))
-        elif refused and request.value is None and request.asked:
+        elif include_failures and request.value is None and request.asked:
             requests.append(replace(request, value=timeout_ms))
         else:
             requests.append(request)
@@ -85,9 +86,10 @@ def with_timeouts_as_values(
 
 
 def combined_samples(history: History, name: str) -> list[Sample]:
-    """Return the sum or the largest of the targets' latest values, as the table of series says.
+    """Combine the targets' latest values into their sum or their maximum, as the series defines.
 
-    A sum is missing while any value is. The largest needs a sample of every target, and one value.
+    A sum needs a value from every target. A maximum needs a sample from every target, but these
+    samples may be missing, except for one.
     """
     is_sum = find_series(name).targets == "sum"
     target_count = len(history.targets(name))
@@ -103,7 +105,8 @@ def combined_samples(history: History, name: str) -> list[Sample]:
             value = sum(values)
         elif not is_sum and len(latest_by_target) == target_count:
             value = max(values, default=None)
-        combined.append(Sample(at_s, value, "a target is missing"))
+        # The reason applies only if the value is None.
+        combined.append(Sample(at_s, value, reason="a target is missing"))
     return combined
 
 
@@ -207,6 +210,11 @@ def peak_after_steady(series: Series, times: RunTimes) -> float | None:
     return peak_value(samples_after_steady(series, times))
 
 
+def covered_time_s(points: Sequence[tuple[float, float]]) -> float:
+    """Return the time from the first to the last of the `timed_values`, or 0 if there are none."""
+    return points[-1][0] - points[0][0] if points else 0.0
+
+
 def fit_line(points: Sequence[tuple[float, float]]) -> Line:
     """Return the least-squares line through `timed_values`."""
     times_s = [at_s for at_s, _ in points]
@@ -290,7 +298,7 @@ def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> floa
 
 
 def latest_time_s(moments_s: Sequence[float | None]) -> float | None:
-    """Return the latest of these moments, or None if there are none or one of them never came."""
+    """Return the latest moment. It is None if there are no moments, or if one is None (never)."""
     if None in moments_s:
         return None
     return max((at_s for at_s in moments_s if at_s is not None), default=None)

@@ -1,4 +1,4 @@
-"""Warns of failures of single services that the links do not show.
+"""Warns of failures of single services that the checks of the cascade's steps do not show.
 
 A container or a kubelet can exit, the load balancer can keep an old configuration, and a Consul
 server can fall behind the others. Each may explain a verdict, but none changes it.
@@ -38,13 +38,14 @@ def service_warnings(run: MeasuredRun) -> list[str]:
 
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
     """Yield one sentence for each service and way of exiting."""
+    # Each kill of Consul's leader excuses one later exit of a Consul server.
     kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
 
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
     for event in history.events_of("service_exit"):
         is_consul_error = event["service"].startswith("consul-") and event["reason"] == "Error"
         if is_consul_error and kills_s and kills_s[0] <= event.at_s:
-            kills_s.pop(0)  # This exit is the fault itself.
+            kills_s.pop(0)
         else:
             exits[event["service"], _describe_exit(event)].append(event)
 
@@ -136,6 +137,7 @@ def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> 
 
     rendered_at_s = [at_s for (_, before), (at_s, count) in pairwise(renders) if count != before]
     comparisons = samples_after_steady(history.samples("lb_config_differs"), times)
+    # The comparisons between two renderings concern the same config. A value of 1 means "differs".
     by_config = groupby(comparisons, key=lambda sample: bisect_right(rendered_at_s, sample.at_s))
 
     periods_s = []

@@ -1,8 +1,9 @@
 """Accounts for the log lines of a run: what each shipper lost, and what the outage cost it.
 
-At the end of a run, the lab counts where the lines went, and writes an `accounting` event. That
-event has the totals, and a *row* of counts for each shipper that was measured from outside. A line
-is *lost* if it can no longer arrive, and is part of the *backlog* if it is still waiting.
+A *shipper* sends the pods' logs to Kafka. At the end of a run, the lab counts where the lines went,
+and writes an `accounting` event. That event has the totals, and a *row* of counts for each shipper
+that it measured. A line is *lost* if it can no longer arrive, and is part of the *backlog* if it is
+still waiting.
 """
 
 from collections.abc import Mapping, Sequence
@@ -28,7 +29,7 @@ from lab.history.history import History
 from lab.history.pod_changes import is_eviction
 
 NORMAL_LAG_S = 2.0
-"""A shipper has caught up at its largest steady lag plus the lines of this many seconds."""
+"""A shipper has caught up once it lags by at most this much more than in the steady phase."""
 PROGRESS_WINDOW_S = 60.0
 """Unless its row says otherwise, a shipper is stuck if its backlog did not shrink in this time."""
 
@@ -140,7 +141,7 @@ def shipper_results(history: History, times: RunTimes | None) -> list[ShipperRes
 
 
 def worst_shipper_total(series: str, history: History, times: RunTimes) -> ShipperTotal | None:
-    """Return the worst shipper's time to catch up, lost lines or duplicates, for a limit."""
+    """Return the worst shipper's time to catch up, lost lines or duplicates, as `series` asks."""
     results = shipper_results(history, times)
     if not results:
         return None
@@ -149,6 +150,7 @@ def worst_shipper_total(series: str, history: History, times: RunTimes) -> Shipp
         took_s = [result.catch_up_s for result in results if result.catch_up_s is not None]
         if len(took_s) == len(results):
             return ShipperTotal(max(took_s), is_final=True)
+        # A shipper has not caught up, so it needs at least as long as the run watched it.
         observed_s = results[0].observed_after_return_s
         return None if observed_s is None else ShipperTotal(observed_s, is_final=False)
 
@@ -173,6 +175,7 @@ def _shipper_result(
         for begin_ago_s, end_ago_s, share in row["missing_periods"]
     ]
 
+    # Lines that waited in an evicted pod can no longer arrive, so they move from backlog to lost.
     evicted_backlog = _evicted_backlog(row, history, missing_periods)
     evicted_lines = evicted_backlog
     if any(is_eviction(event) for event in history.events_of("pod")):
@@ -231,7 +234,8 @@ def _cpu_us_per_line(cores: Series, lines: int) -> float | None:
 def _evicted_backlog(row: Counts, history: History, missing: Sequence[MissingPeriod]) -> int:
     """Return the row's backlog if it belongs to evicted pods, and so is lost.
 
-    Only a row without `unsent_at_pod_end` needs this. It counts a pod as running until it is gone.
+    A row with `unsent_at_pod_end` has already left out these lines. A row without that field still
+    counts them while an evicted pod is terminating.
     """
     if "unsent_at_pod_end" in row or not row.get("stuck") or not missing:
         return 0
@@ -239,7 +243,7 @@ def _evicted_backlog(row: Counts, history: History, missing: Sequence[MissingPer
     pod_events = list(history.events_of("pod"))
     evicted_at_s = {event["pod"]: event.at_s for event in pod_events if is_eviction(event)}
     deleted = {event["pod"] for event in pod_events if event["change"] == "deleted"}
-    if deleted.issuperset(evicted_at_s):
+    if deleted.issuperset(evicted_at_s):  # No evicted pod is still terminating.
         return 0
 
     first_missing_s, _, _ = missing[0]

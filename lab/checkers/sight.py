@@ -3,6 +3,9 @@
 A lost probe or watch would otherwise look like calm. A *gap* is a pause between two usable samples
 that is much longer than the series' usual interval. A series counts as *unseen* in a period if one
 gap is longer than `UNSEEN_S_MAX`, or if its gaps cover most of the period.
+
+Each step of the cascade (*link*) is judged from a few series, its *sources*. It is *quiet* if they
+show no failure. A *target* is what a sample measures, such as a node.
 """
 
 from collections.abc import Iterable, Sequence
@@ -41,8 +44,10 @@ UNSEEN_AT_END = "unseen_at_end"
 """The evidence of a link has this key if the link was not measured at the end of the run."""
 
 
-def require_sight(link: Link, result: LinkResult, history: History, times: RunTimes) -> LinkResult:
-    """Withdraw what a result claims without having seen it.
+def without_unseen_claims(
+    link: Link, result: LinkResult, history: History, times: RunTimes
+) -> LinkResult:
+    """Return the result without the claims that its samples do not support.
 
     A quiet link becomes unknown if one of its sources was unseen. A link that was not measured at
     the end of the run loses its recovery.
@@ -50,7 +55,7 @@ def require_sight(link: Link, result: LinkResult, history: History, times: RunTi
     sources = _required_sources(link, history)
     changes: dict[str, object] = {}
 
-    used_samples: dict[str, Series] = {}
+    used_samples: dict[str, Series] = {}  # These replace the history's samples of a source.
     if result.status == "quiet":
         if link.used_samples:
             used_samples[link.sources[0]] = link.used_samples(history)
@@ -158,6 +163,7 @@ def _app_nodes_of(history: History, series: str) -> set[str]:
     # A large simulated run has one more target, which stands for all other nodes.
     app_nodes &= {event["node"] for event in history.events_of("node")}
 
+    # A sparse series has no samples while all is well, so no node is expected in it.
     if find_series(series).is_sparse or app_nodes.isdisjoint(history.targets(series)):
         return set()
     return app_nodes
@@ -223,6 +229,7 @@ def stale_periods(history: History) -> list[Period]:
     if history.is_simulated:
         return []
 
+    # A lease's gap is its age. If one node's lease was never that old, there is no such period.
     nodes = history.targets("lease_gap_s")
     peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in nodes]
     if min(peaks_s, default=0) <= UNSEEN_S_MAX:

@@ -1,9 +1,11 @@
 """Measures whether the machine kept the speed for which the nodes' CPU caps were set.
 
+A *cap* is the most CPU time that a node may use, and the *sizing* sets it in the steady phase.
 Under a fixed cap, a faster machine is a larger node, and a shared machine can double its speed
-within a minute. A probe therefore times a fixed piece of *work*, where more milliseconds mean a
-slower machine. The reference is the run's own steady phase. A run that keeps the caps of another
-run, to be compared with it, has that run's speed as its reference.
+within a minute. That matters most in the *flood*, when the logs of Kafka's outage are shipped.
+
+A probe times a fixed piece of *work*, where more milliseconds mean a slower machine. The reference
+is the run's own steady phase, unless the run keeps the caps of another run to be compared with it.
 """
 
 from statistics import median
@@ -50,7 +52,7 @@ def reference_settings(history: History) -> dict[str, float]:
 
     steady_ms = history.sizing.caps_host_work_ms
     flood_ms = history.sizing.caps_flood_host_work_ms
-    if not steady_ms:
+    if not steady_ms:  # The run has set its own caps.
         steady_ms = _median_work_ms(history, times.settled_s, times.steady_end_s)
         flood_ms = _fastest_work_ms(history, times)
 
@@ -104,7 +106,7 @@ def measure_speed_up(history: History, times: RunTimes) -> SpeedChange | None:
 
 
 def measure_slowdown(history: History, times: RunTimes) -> SpeedChange | None:
-    """Return how much slower the machine was in all judged time, if that matters."""
+    """Return how much slower the machine was after the steady phase, if that matters."""
     work_ms = _median_work_ms(history, times.steady_end_s, times.end_s)
     return _compare_with_reference(history, work_ms, "slow")
 
@@ -114,8 +116,8 @@ def find_slowdowns(
 ) -> dict[Period, SpeedChange]:
     """Return the periods in which the machine was over `factor_min` times as slow.
 
-    A window slides over the judged time. The steps at which its median is too slow are merged into
-    periods, and each period gets the median change of its steps.
+    A window slides over the time after the steady phase. The steps at which its median is too slow
+    are merged into periods, and each period gets the median change of its steps.
     """
     change_by_step: dict[Period, SpeedChange] = {}
     middle_s = times.steady_end_s
@@ -147,11 +149,11 @@ def _compare_with_reference(
         return None
 
     origin = "when the caps were set"
-    if history.sizing.caps_host_work_ms:
+    if history.sizing.caps_host_work_ms:  # The run keeps the caps of another run.
         reference_ms = reference.get(FLOOD_SETTING, reference_ms)
         origin = "in the run that set the caps"
     elif direction == "slow" and history.sizing.control_flood_slowdown:
-        # A flood itself slows down cores that share a cache, and the control had that too.
+        # A flood itself slows down cores that share a cache, as it did in the other run.
         reference_ms *= history.sizing.control_flood_slowdown
         origin = "expected from the flood of the run that it is compared with"
 
@@ -162,7 +164,6 @@ def _compare_with_reference(
 
 
 def _fastest_work_ms(history: History, times: RunTimes) -> float | None:
-    """Return the median work time of the period in which the machine was fastest."""
     flood_s = planned_flood_s(history) or UNPLANNED_FLOOD_S
     released_s = times.from_release_s
 

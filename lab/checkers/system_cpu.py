@@ -3,7 +3,8 @@
 The *system services* are the kubelet, the container runtime, and the node's other daemons. Their
 *share* is their CPU use divided by their use in the steady phase, so 0.25 means a quarter of what
 they need at rest. It is averaged over the node's grace period, the time after which Kubernetes
-marks a silent node as NotReady. These figures explain link 2, but never fire it.
+marks a silent node as NotReady. These figures explain why a node starved, but do not decide
+whether it did. An *app node* runs the workload, and a node is *lost* while it is NotReady.
 """
 
 import math
@@ -80,7 +81,7 @@ def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
 
 
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
-    """Find the node of an existing cluster that protects its system services least.
+    """Find the node of a user's own cluster that protects its system services least.
 
     The margin is the CPU that they keep under contention, divided by their steady use.
     """
@@ -104,7 +105,7 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
 
 
 def cpu_budgets(history: History) -> dict[str, dict[str, float]]:
-    """Return the `cores` of each node of an existing cluster, and its services' `kept_cores`."""
+    """Return each node's `cores` and its services' `kept_cores`. Only a user's cluster has them."""
     settings = history.header.get("settings") or {}
     return settings.get("cpu_left") or {}
 

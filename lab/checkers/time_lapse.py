@@ -2,7 +2,8 @@
 
 A *time-lapse* shortens a long outage of Kafka. During a short pause of the broker, the pods write
 as many log lines as they usually do in `workload.backlog_s`. The `backlog` events of the history
-mark the begin and the end of that pause.
+mark the begin and the end of that pause. In the *flood* that follows, the pods' sidecars ship these
+lines as fast as the nodes' CPU limits (*caps*) allow.
 """
 
 from pydantic import Field

@@ -1,8 +1,12 @@
 """Defines the verdict of a run, as it is stored in verdict.json.
 
 The file's format is released. The docstrings and descriptions of these models are published in
-verdict.schema.json, and the order of their fields is that of the file. An optional field
-is left out of the file in runs that it does not apply to. `judge.py` fills in the verdict.
+verdict.schema.json, and the order of their fields is that of the file. An optional field is left
+out of the file in runs that it does not apply to. `judge.py` fills in the verdict.
+
+The platform *held* its steady state, or *deviated* from it. That follows from the *links*, the
+numbered steps of the cascade, which fire or stay quiet, or from the *limits*, the experiment's
+SLOs. Link 3 is the loss of nodes, with which the failure of the platform begins.
 """
 
 import json
@@ -31,17 +35,14 @@ RunStatus = Literal["completed", "aborted", "interrupted"]
 
 
 def _optional_list(description: str) -> Any:
-    """Declare a list that the file leaves out if it is empty."""
     return Field(default_factory=list, exclude_if=lambda items: not items, description=description)
 
 
 def _optional_part(description: str) -> Any:
-    """Declare a part that the file leaves out if it is None."""
     return Field(None, exclude_if=lambda part: part is None, description=description)
 
 
 def _optional_flag(description: str, *, default: bool) -> Any:
-    """Declare a flag that the file leaves out if it has its default."""
     return Field(default, exclude_if=lambda flag: flag == default, description=description)
 
 

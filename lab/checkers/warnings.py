@@ -1,8 +1,10 @@
 """Lists the warnings, which may explain a verdict but never change it.
 
 Each warning is a function that yields a sentence for everything that it finds. The warnings run
-after the doubts, and leave out what a doubt has already said. A *cap* is the most CPU that a node
-may use, and its *multiple* is the cap divided by the node's use at rest.
+after the *doubts*, which do change a verdict, and leave out what a doubt has already said.
+
+A *cap* is the most CPU that a node may use, and its *multiple* is the cap divided by the node's use
+at rest. The *sizing* sets the caps. App nodes run the workload, and the core node runs the servers.
 """
 
 from collections.abc import Iterator
@@ -12,7 +14,7 @@ from lab.checkers.doubts import load, machine
 from lab.checkers.doubts.run import Check, MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
-from lab.checkers.machine import describe_shortage, high_steal_share, measure_lab_cost
+from lab.checkers.machine import has_shortage, high_steal_share, measure_lab_cost
 from lab.checkers.order import simulated_order_warnings
 from lab.checkers.speed import measure_slowdown, measure_speed_up
 from lab.experiments.real_time import with_real_time_command
@@ -30,12 +32,11 @@ LAB_CPU_CORES_MAX = 0.05
 
 
 def _wrong_caps(run: MeasuredRun) -> Iterator[str]:
-    """Warn if the sizing gave the nodes other caps than the experiment asks for."""
     figures = run.history.sizing.sizing
     if figures is None:
         return
 
-    achieved = figures.achieved_multiple
+    achieved = figures.achieved_multiple  # A multiple is 0 if it was not recorded.
     if 0 < achieved < CAP_MULTIPLE_MIN:
         yield (
             f"the app nodes' cap was only {achieved:.2f} times their use before the fault, "
@@ -65,7 +66,7 @@ def _busy_machine(run: MeasuredRun) -> Iterator[str]:
     short_of_cpu = [
         node
         for node, lost_s in first_loss_times_s(run.history, run.times).items()
-        if describe_shortage(run.history, node, lost_s, grace_s)
+        if has_shortage(run.history, node, lost_s, grace_s)
     ]
     if short_of_cpu and "saturation" not in run.doubts:
         yield (
@@ -74,7 +75,8 @@ def _busy_machine(run: MeasuredRun) -> Iterator[str]:
         )
 
     cost = measure_lab_cost(run.history)
-    if LATE_SAMPLES_SHARE_MAX < cost.late_share <= machine.LATE_SAMPLES_SHARE_MAX:
+    is_doubt = cost.late_share > machine.LATE_SAMPLES_SHARE_MAX
+    if cost.late_share > LATE_SAMPLES_SHARE_MAX and not is_doubt:
         yield cost.describe_late_samples()
         if cost.cpu_cores_mean is not None and cost.cpu_cores_mean > LAB_CPU_CORES_MAX:
             yield f"the lab itself used {100 * cost.cpu_cores_mean:.1f} % of one core"
@@ -97,7 +99,7 @@ def _clock_jumps(run: MeasuredRun) -> Iterator[str]:
 
 
 def _differences_from_real_time(run: MeasuredRun) -> list[str]:
-    """Say how a simulation or a time-lapse differs from a real outage on containers."""
+    """Say how a simulation or a shortened outage differs from a real outage on containers."""
     if run.history.is_simulated:
         return simulated_order_warnings(run.links)
 
@@ -108,7 +110,7 @@ def _differences_from_real_time(run: MeasuredRun) -> list[str]:
 
 
 def _changed_speed(run: MeasuredRun) -> Iterator[str]:
-    """Name a change of speed only if it works towards the verdict.
+    """Name a change of the machine's speed only if it could have helped to produce the verdict.
 
     A faster machine causes no failure, and a slower one prevents none.
     """

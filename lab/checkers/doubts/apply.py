@@ -1,7 +1,8 @@
 """Raises the doubts of a run, and makes the links and limits that they could explain unknown.
 
-Each finding of an unconditional doubt is *raised*, which means that it appears in the verdict. A
-finding of a conditional doubt is raised only if it explains a result that matters.
+A *doubt* is a check for something other than the experiment that could explain the result of a
+*link* (a step of the cascade) or a *limit* (an SLO). What it finds is *raised*, which means that it
+appears in the verdict. A *conditional* doubt is raised only if it explains a result that matters.
 """
 
 from collections.abc import Sequence
@@ -21,21 +22,17 @@ from lab.core.formatting import join_with_and
 
 @dataclass(frozen=True, slots=True)
 class RaisedDoubts:
-    """Holds the doubts that were raised, and whether one of them rules out the verdict held."""
+    """Holds the raised doubts, and whether one of them rules out that the platform held."""
 
     results: list[DoubtResult]
     rules_out_held: bool
 
 
 def raise_doubts(run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
-    """Check every doubt of the table, and work out what each finding could explain."""
-    candidates: list[tuple[Doubt, Finding]] = []
-    for doubt in DOUBTS:
-        if has_steady_phase or not doubt.needs_steady_phase:
-            findings = crashes.attempt(doubt.findings, run, name=doubt.find.__name__) or []
-            candidates += [(doubt, finding) for finding in findings]
-
+    """Check every doubt, and work out what each finding could explain. Errors go to `crashes`."""
+    candidates = _collect_findings(run, crashes, has_steady_phase=has_steady_phase)
     all_findings = [finding for _, finding in candidates]
+
     results: list[DoubtResult] = []
     for doubt, finding in candidates:
         explained = crashes.attempt(find_explained, finding, all_findings, run)
@@ -49,6 +46,17 @@ def raise_doubts(run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool) 
 
     rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
     return RaisedDoubts(results, rules_out_held)
+
+
+def _collect_findings(
+    run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool
+) -> list[tuple[Doubt, Finding]]:
+    candidates = []
+    for doubt in DOUBTS:
+        if has_steady_phase or not doubt.needs_steady_phase:
+            findings = crashes.attempt(doubt.findings, run, name=doubt.find.__name__) or []
+            candidates += [(doubt, finding) for finding in findings]
+    return candidates
 
 
 def _matters(explained: Explained, run: MeasuredRun) -> bool:
@@ -80,8 +88,8 @@ def _as_result(
     return DoubtResult(
         name=doubt.name,
         reason=finding.reason,
-        failure_periods_s=_judged_periods_s(finding.failures, run),
-        quiet_periods_s=_judged_periods_s(finding.quiet, run),
+        failure_periods_s=_judged_periods_s(finding.explains_failures, run),
+        quiet_periods_s=_judged_periods_s(finding.explains_passes, run),
         links=explained.links,
         limits=explained.limits,
     )
@@ -102,7 +110,7 @@ def _judged_periods_s(scope: Scope | None, run: MeasuredRun) -> list[Period]:
 
 
 def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> list[LinkResult]:
-    """Return all links. One that a doubt could explain is unknown, and is no other link's cause."""
+    """Return the links, with each doubted one made unknown, and removed as another link's cause."""
     doubted = {link for doubt in doubts for link in doubt.links}
 
     results = []
@@ -111,7 +119,7 @@ def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> l
             names = [doubt.name for doubt in doubts if result.link in doubt.links]
             outcome = "it fired" if result.status == "fired" else "it stayed quiet"
             results.append(result.as_doubted(_describe_doubted(outcome, result.reason, names)))
-        elif result.after in doubted:
+        elif result.after in doubted:  # `after` is the link that caused this one.
             results.append(result.model_copy(update={"after": None, "lag_s": None}))
         else:
             results.append(result)
@@ -119,7 +127,7 @@ def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> l
 
 
 def doubt_limits(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -> list[LimitResult]:
-    """Return all limits. One that a doubt could explain is unknown."""
+    """Return the limits, with each doubted one made unknown."""
     results = []
     for result in limits:
         names = [doubt.name for doubt in doubts if result.name in doubt.limits]

@@ -1,6 +1,8 @@
 """Checks whether the run finished, and whether its history is whole.
 
-The manual shows the docstrings of the doubts, as `table.py` explains.
+Each function that yields a `Finding` is a *doubt*, and the manual shows its docstring. A finding's
+`Scope` selects the results that it could explain, by default all of them. The *quiet* results, or
+passes, are the steps of the cascade (*links*) that did not happen, and the SLOs (*limits*) kept.
 """
 
 from collections import defaultdict
@@ -50,7 +52,8 @@ def unfinished_run(run: MeasuredRun) -> Iterator[Finding]:
         # Only the healing or the clean-up failed, so every link and limit had its full time.
         yield Finding(reason)
     else:
-        yield Finding(reason, quiet=Scope(periods_s=since(run.times.end_s)))
+        # The time after the end was not watched, and could have had a failure.
+        yield Finding(reason, explains_passes=Scope(periods_s=since(run.times.end_s)))
 
 
 def missing_events(run: MeasuredRun) -> Iterator[Finding]:
@@ -63,7 +66,8 @@ def missing_events(run: MeasuredRun) -> Iterator[Finding]:
         if later.seq > earlier.seq + 1:
             count = run.history.events_missing
             reason = f"{count:,} events are missing from the history: restore the file"
-            yield Finding(reason, failures=Scope(periods_s=since(earlier.at_s)), quiet=Scope())
+            after_hole = Scope(periods_s=since(earlier.at_s))
+            yield Finding(reason, explains_failures=after_hole, explains_passes=Scope())
             return
 
 
@@ -83,7 +87,8 @@ def crashed_probe(run: MeasuredRun) -> Iterator[Finding]:
         periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], gap_s=ONSET_S)
         scope = Scope(periods_s=periods_s, series={crash["series"] for crash in crashes})
         last_error = crashes[-1].get("reason")
-        yield Finding(f"the probe {probe} crashed: {last_error}", failures=scope, quiet=scope)
+        reason = f"the probe {probe} crashed: {last_error}"
+        yield Finding(reason, explains_failures=scope, explains_passes=scope)
 
 
 def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
@@ -92,7 +97,8 @@ def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
         yield Finding("the steady phase never ended, so there is nothing to compare with")
     if run.history.first_event("sample") is None:
         yield Finding("no samples were taken")
-    if run.requests is not None and not run.requests:
+    has_request_file = run.requests is not None
+    if has_request_file and not run.requests:
         yield Finding("no user requests were recorded")
 
 

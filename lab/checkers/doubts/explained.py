@@ -1,6 +1,8 @@
 """Decides which links and limits a finding could explain.
 
-The finding's scopes say which results it can affect, and when. Within a scope:
+A *finding* is a disturbance, such as a busy machine. Its *scopes* say which results it can affect,
+and when. A *link* is one step of the cascade, which fired or stayed quiet. A *limit* is an SLO,
+which was broken or kept. Within a scope:
 
 * A fired link is explained if its failure began and ended around one of the scope's periods. A
   failure that began earlier, or lasted much longer, has another cause.
@@ -15,7 +17,7 @@ from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.limit_samples import limited_samples
 from lab.checkers.limits import LimitStatus, checked_period_s, measure_limit
-from lab.checkers.links import nodes_not_ready
+from lab.checkers.links.link_numbers import NODE_LOSS_LINK, TRIGGER_LINKS
 from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER, fired_platform_links
 from lab.checkers.links.table import LINKS
 from lab.checkers.order import ORDER_TOLERANCE_S
@@ -27,8 +29,6 @@ from lab.experiments.limits import Limit
 from lab.experiments.links import METASTABLE_LINK
 from lab.history.history import Sample
 
-TRIGGER_LINKS = (0, 1)
-"""A fault of Kafka fires these links directly, whatever the machine does."""
 ONSET_S = 30.0
 """A failure may begin this long after its cause has ended. Chosen: it covers a node's grace period
 and the eviction of its pods."""
@@ -52,15 +52,15 @@ def find_explained(
     links = []
     limits = []
 
-    if finding.failures:
-        links += _explained_fired_links(finding.failures, run)
-        all_scopes = [peer.failures for peer in all_findings if peer.failures]
-        broken = _selected_limits(finding.failures, "broken", run)
+    if finding.explains_failures:
+        links += _explained_fired_links(finding.explains_failures, run)
+        all_scopes = [peer.explains_failures for peer in all_findings if peer.explains_failures]
+        broken = _selected_limits(finding.explains_failures, "broken", run)
         limits += [limit for limit in broken if not _is_broken_outside(limit, all_scopes, run)]
 
-    if finding.quiet:
-        links += _explained_quiet_links(finding.quiet, run)
-        limits += _selected_limits(finding.quiet, "kept", run)
+    if finding.explains_passes:
+        links += _explained_quiet_links(finding.explains_passes, run)
+        limits += _selected_limits(finding.explains_passes, "kept", run)
 
     return Explained(sorted(links), [limit.name for limit in limits])
 
@@ -73,21 +73,22 @@ def with_effects_of_lost_nodes(cause_s: Period, run: MeasuredRun) -> Period:
     """
     fired = fired_platform_links(run.links)
     failures_s = {result.link: _failure_period_s(result, run) for result in fired}
-    nodes_lost_s = failures_s.get(nodes_not_ready.LINK.number)
+    nodes_lost_s = failures_s.get(NODE_LOSS_LINK)
     if nodes_lost_s is None or not _lies_around(nodes_lost_s, cause_s):
         return cause_s
 
     later_failures_s = [period_s for period_s in failures_s.values() if period_s[0] >= cause_s[0]]
-    return merge_periods([cause_s, *later_failures_s], gap_s=ONSET_S)[0]
+    unbroken_periods_s = merge_periods([cause_s, *later_failures_s], gap_s=ONSET_S)
+    return unbroken_periods_s[0]
 
 
-def _unspared_links(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
+def _links_in_scope(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
     results = [result for result in run.links if result.status == status]
-    return {result.link: result for result in results if result.link not in scope.spared_links}
+    return {result.link: result for result in results if result.link not in scope.except_links}
 
 
 def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
-    fired = _unspared_links(scope, "fired", run)
+    fired = _links_in_scope(scope, "fired", run)
     metastable = fired.pop(METASTABLE_LINK, None)
 
     explained = []
@@ -98,7 +99,8 @@ def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
         if any(_lies_around(failure_s, period_s) for period_s in scope.periods_s):
             explained.append(link)
 
-    # Link 10 only says that other links did not recover, so it is explained if all of those are.
+    # The metastable link only says that other links did not recover, which its evidence lists.
+    # It is explained if all of these links are.
     if metastable and set(metastable.evidence["still_out"]) <= set(explained):
         explained.append(METASTABLE_LINK)
     return explained
@@ -108,10 +110,10 @@ def _explained_quiet_links(scope: Scope, run: MeasuredRun) -> list[int]:
     if not scope.overlaps((run.times.steady_end_s, run.times.end_s)):
         return []
 
-    quiet = _unspared_links(scope, "quiet", run)
+    quiet = _links_in_scope(scope, "quiet", run)
     explained = {link for link in quiet if scope.affects_any(LINKS[link].sources)}
 
-    # Link 10 has no series of its own, but rests on those of the links that must recover.
+    # The metastable link has no series of its own, but rests on the links that must recover.
     if METASTABLE_LINK in quiet and explained.intersection(LINKS_THAT_MUST_RECOVER):
         explained.add(METASTABLE_LINK)
     return list(explained)
@@ -131,6 +133,7 @@ def _lies_around(failure_s: Period, cause_s: Period) -> bool:
 
 
 def _was_fired_by_fault(result: LinkResult, run: MeasuredRun) -> bool:
+    """Return whether an injected fault fired the link directly, so that no doubt explains it."""
     if result.evidence.get("faults"):
         return True
     if result.link not in TRIGGER_LINKS:
@@ -142,7 +145,6 @@ def _was_fired_by_fault(result: LinkResult, run: MeasuredRun) -> bool:
 
 
 def _selected_limits(scope: Scope, status: LimitStatus, run: MeasuredRun) -> list[Limit]:
-    """Return the limits with this status that the scope selects."""
     names = {result.name for result in run.limits if result.status == status}
     limits = [limit for limit in run.history.experiment.limits if limit.name in names]
     return [limit for limit in limits if _selects_limit(scope, limit, run)]
@@ -150,7 +152,7 @@ def _selected_limits(scope: Scope, status: LimitStatus, run: MeasuredRun) -> lis
 
 def _selects_limit(scope: Scope, limit: Limit, run: MeasuredRun) -> bool:
     series = {limit.definition.name, *limit.definition.sources}
-    if any(series.intersection(LINKS[link].sources) for link in scope.spared_links):
+    if any(series.intersection(LINKS[link].sources) for link in scope.except_links):
         return False
 
     period_s = checked_period_s(limit, run.history, run.times)
@@ -172,7 +174,7 @@ def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: MeasuredRun) 
     if not remaining_s:
         return False
 
-    # A total has no samples, so a part of the run cannot explain it.
+    # A total, such as the lost lines, is one figure for the whole run, so no period explains it.
     if limit.definition.origin == "total":
         return True
 

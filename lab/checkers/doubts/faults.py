@@ -1,8 +1,12 @@
 """Checks whether faults, remedies and actions did what the experiment planned.
 
 A platform that holds proves nothing if the fault never acted. So the lab checks the effect of
-everything that it injects, which is then *witnessed*. The manual shows the docstrings of the
-doubts, as `table.py` explains.
+everything that it injects, which is then *witnessed*. A *remedy* is a countermeasure at a fixed
+time, and a *runbook* is a list of an operator's *actions*.
+
+Each function is a *doubt*, and the manual shows its docstring. The `Scope` of a `Finding` selects
+the results that it could explain, by default all of them. A *quiet* result is a pass, such as a
+step of the cascade (a *link*) that did not happen.
 """
 
 from collections import Counter
@@ -12,14 +16,14 @@ from lab.checkers.actions import inconclusive_reasons
 from lab.checkers.doubts.finding import Finding, Scope, since
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.fault_plan import find_shortfalls
-from lab.checkers.links import broker_away
+from lab.checkers.links.link_numbers import KAFKA_LINK
 from lab.checkers.links.nodes_not_ready import join_names, ready_intervals
 from lab.faults.effects import Effect
 from lab.history.planned_losses import find_planned_losses
 
 RETURN_WATCHED_S_MIN = 10.0
-"""A run must last this long after the heal to miss a node. A kubelet reports to the API server
-within a few seconds of its start."""
+"""A node is overdue this long after its fault's heal. A kubelet reports to the API server within a
+few seconds of its start."""
 
 
 def no_effect(run: MeasuredRun) -> Iterator[Finding]:
@@ -35,18 +39,18 @@ def no_effect(run: MeasuredRun) -> Iterator[Finding]:
 
     for name in sorted(planned_faults - witnessed):
         reason = f"fault {name} had no visible effect, so the quiet links prove nothing"
-        yield Finding(reason, quiet=Scope())
+        yield Finding(reason, explains_passes=Scope())
 
     for name in sorted(planned_remedies - witnessed):
         starts_s = [remedy.opened_s for remedy in injections if remedy.name == name]
         started_s = min(starts_s, default=run.times.end_s)
         reason = f"remedy {name} had no visible effect, so this run proves nothing about it"
-        yield Finding(reason, failures=Scope(periods_s=since(started_s)))
+        yield Finding(reason, explains_failures=Scope(periods_s=since(started_s)))
 
     for fault in injections:
         if fault.problem:
             reason = f"fault {fault.name} could not measure what it did: {fault.problem}"
-            yield Finding(reason, quiet=Scope())
+            yield Finding(reason, explains_passes=Scope())
 
 
 def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
@@ -57,7 +61,7 @@ def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
     """
     for shortfall in find_shortfalls(run.history, run.times):
         reason = f"{shortfall.reason}, so the run was milder than its plan"
-        yield Finding(reason, quiet=Scope(periods_s=since(shortfall.since_s)))
+        yield Finding(reason, explains_passes=Scope(periods_s=since(shortfall.since_s)))
 
 
 def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
@@ -73,7 +77,7 @@ def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
         f"{join_names(sorted(survivors))} stayed Ready although the fault was to take it down, "
         "so the quiet links prove nothing: lengthen the fault"
     )
-    yield Finding(reason, quiet=Scope())
+    yield Finding(reason, explains_passes=Scope())
 
 
 def node_not_back(run: MeasuredRun) -> Iterator[Finding]:
@@ -104,7 +108,7 @@ def runbook_without_effect(run: MeasuredRun) -> Iterator[Finding]:
     failures = Scope(periods_s=since(min(starts_s))) if starts_s else None
 
     for reason in inconclusive_reasons(run.actions):
-        yield Finding(reason, failures=failures)
+        yield Finding(reason, explains_failures=failures)
 
 
 def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
@@ -121,8 +125,8 @@ def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
 
     returns_s = [fault.healed_s for fault in run.history.faults_with(Effect.KAFKA_AWAY)]
     flood_begin_s = min(returns_s, default=run.times.steady_end_s)
-    scope = Scope(periods_s=since(flood_begin_s), spared_links=(broker_away.LINK.number,))
+    scope = Scope(periods_s=since(flood_begin_s), except_links=(KAFKA_LINK,))
     reason = (
         "Kafka's quota was changed or removed during the run, so this run proves nothing about it"
     )
-    yield Finding(reason, failures=scope, quiet=scope)
+    yield Finding(reason, explains_failures=scope, explains_passes=scope)

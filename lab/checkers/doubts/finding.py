@@ -1,10 +1,12 @@
 """Defines what a doubt finds: a reason, and the results that it could explain.
 
-A doubt seldom explains everything. A slow machine, for example, could explain failures while it was
-slow, but no link that stayed quiet. So a finding has one *scope* for failures, and one for quiet
-results:
+A *doubt* is something other than the experiment that could explain a run's results. The results
+are those of its *links*, the steps of the cascade, and of its *limits*, the SLOs. A link that fired
+or a broken limit is a *failure*. A link that stayed quiet or a kept limit is a *pass*.
 
-    Finding("the machine was slow", failures=Scope(periods_s=[(120, 180)]))
+A slow machine, for example, could explain the failures while it was slow, but no pass:
+
+    Finding("the machine was slow", explains_failures=Scope(periods_s=[(120, 180)]))
 """
 
 import math
@@ -13,9 +15,6 @@ from dataclasses import KW_ONLY, dataclass
 
 from lab.checkers.periods import Period
 
-LINKS_BEFORE_GOSSIP = range(5)
-"""A scope that spares these links selects only those from link 5 on, which involve Consul."""
-
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scope:
@@ -23,12 +22,13 @@ class Scope:
 
     Args:
         periods_s: when the doubt applied.
-        spared_links: the links that the doubt cannot affect. Limits on their series are spared too.
+        except_links: the numbers of the links that are not selected. Neither are the limits on
+            the series of these links.
         series: if given, only the links and limits that read one of these series are selected.
     """
 
     periods_s: Sequence[Period] = ((-math.inf, math.inf),)
-    spared_links: Collection[int] = ()
+    except_links: Collection[int] = ()
     series: Collection[str] | None = None
 
     def overlaps(self, period_s: Period) -> bool:
@@ -47,14 +47,14 @@ class Finding:
 
     Args:
         reason: what happened, and what to try.
-        failures: the fired links and broken limits that it could explain.
-        quiet: the quiet links and kept limits that it could explain.
+        explains_failures: selects the failures that the doubt could explain, if there are any.
+        explains_passes: selects the passes that the doubt could explain, if there are any.
     """
 
     reason: str
     _: KW_ONLY
-    failures: Scope | None = None
-    quiet: Scope | None = None
+    explains_failures: Scope | None = None
+    explains_passes: Scope | None = None
 
 
 def since(begin_s: float) -> list[Period]:

@@ -1,18 +1,23 @@
 """Checks whether the lab measured what the verdict relies on.
 
-What was not measured never passes. A link with gaps in its own series is already unknown
-(`lab.checkers.sight`), so these doubts cover the remaining ways of not seeing a failure. The manual
-shows their docstrings, as `table.py` explains.
+What was not measured never passes. A *link*, which is one step of the cascade, is already unknown
+if its own series has gaps. The public functions here are *doubts* that cover the remaining ways of
+not seeing a failure, and the manual shows their docstrings. The `Scope` of a `Finding` selects the
+results that it could explain. A finding without a scope only rules out that the platform *held*.
+
+The *hypothesis* consists of the links that decide the verdict. The *platform links* are those from
+the loss of nodes (3) on, whereas the earlier ones only show Kafka's outage and its load.
 """
 
 from collections.abc import Iterator
 
 from lab.checkers import blast_radius
 from lab.checkers.consul_reads import port_closed_at_s
-from lab.checkers.doubts.finding import LINKS_BEFORE_GOSSIP, Finding, Scope, since
+from lab.checkers.doubts.finding import Finding, Scope, since
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import log_flood
+from lab.checkers.links.link_numbers import LINKS_BEFORE_GOSSIP
 from lab.checkers.links.table import LINKS
 from lab.checkers.periods import Period, length_s
 from lab.checkers.sight import UNSEEN_S_MAX, describe_gaps, is_required, stale_periods
@@ -27,7 +32,7 @@ SUPPORTING_SERIES = (
     "consul_write_ms",
     "vault_sealed",
 )
-"""The links read these series besides their sources."""
+"""The links' checks also read these series, but do not look for gaps in them."""
 
 
 def lost_consul_port(run: MeasuredRun) -> Iterator[Finding]:
@@ -45,8 +50,8 @@ def lost_consul_port(run: MeasuredRun) -> Iterator[Finding]:
         "so Docker's proxy for it has probably ended, as it does without enough open files; "
         "run `lab down`, then run again"
     )
-    scope = Scope(periods_s=since(closed_s), spared_links=LINKS_BEFORE_GOSSIP)
-    yield Finding(reason, failures=scope, quiet=scope)
+    scope = Scope(periods_s=since(closed_s), except_links=LINKS_BEFORE_GOSSIP)
+    yield Finding(reason, explains_failures=scope, explains_passes=scope)
 
 
 def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
@@ -64,7 +69,7 @@ def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
         f"the lab lost sight of Kubernetes: from {since_s:.0f} s on "
         "it saw no node renew its lease, not even one without workload"
     )
-    yield Finding(reason, failures=Scope(periods_s=periods_s, series=("lease_gap_s",)))
+    yield Finding(reason, explains_failures=Scope(periods_s=periods_s, series=("lease_gap_s",)))
 
 
 def unseen_blast_radius(run: MeasuredRun) -> Iterator[Finding]:
@@ -112,7 +117,7 @@ def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
 
 
 def _claims_whole_platform_held(run: MeasuredRun) -> bool:
-    """Return whether every measured link from 3 on is quiet, and is part of the hypothesis."""
+    """Return whether every measured platform link passed, and is part of the hypothesis."""
     platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
     measured = [result for result in platform if result.status != "unmeasured"]
     return all(result.status == "quiet" and result in run.hypothesis for result in measured)
@@ -132,7 +137,6 @@ def _describe_gap_without_fault(run: MeasuredRun, series: str) -> str | None:
 
 
 def _periods_without_fault(run: MeasuredRun) -> Iterator[Period]:
-    """Yield the judged periods in which no fault was active."""
     begin_s = run.times.steady_end_s
     for fault in run.history.faults:
         # An update of the pods is normal operation, and does not count as a fault.

@@ -1,7 +1,9 @@
 """Checks whether the users sent the requests that the experiment asks for.
 
 Shares and percentiles leave out the requests that were never sent, so a load generator that falls
-behind makes a platform look better. The manual shows the doubt's docstring, as `table.py` explains.
+behind makes a platform look better. `short_load` is a *doubt*: it yields a `Finding`, whose `Scope`
+selects the passed (*quiet*) results that the missing load could explain. The manual shows its
+docstring.
 """
 
 from collections.abc import Iterator, Sequence
@@ -23,6 +25,9 @@ SENT_SHARE_MIN = 0.9
 the tolerance of the nodes' caps."""
 SIMULATED_REQUESTS_PER_S_MAX = 60
 """The simulator records only a sample of a higher rate."""
+PAUSE_MARGIN_INTERVALS = 1.5
+"""A short period is trimmed by this many request intervals at both ends, so that a pause at the
+edge of a phase does not touch the adjacent phase."""
 REQUEST_SERIES = ("request_latency_ms", "requests_failed_ratio")
 
 
@@ -36,7 +41,7 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
     if not run.requests or load_start is None:
         return
 
-    # The steady phase matters only if a limit judges it.
+    # The steady phase matters only if one of the experiment's SLOs applies to it.
     has_steady_limit = any(limit.during == "steady" for limit in run.history.experiment.limits)
     begin_s = run.times.settled_s if has_steady_limit else run.times.steady_end_s
     end_s = run.times.end_s
@@ -55,9 +60,9 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
         "read locust.log in the run's folder, or lower workload.requests_per_s"
     )
     if len(sent_s) >= SENT_SHARE_MIN * asked:
-        yield Finding(reason, quiet=Scope(periods_s=periods_s, series=REQUEST_SERIES))
+        yield Finding(reason, explains_passes=Scope(periods_s=periods_s, series=REQUEST_SERIES))
     else:
-        yield Finding(reason, quiet=Scope(periods_s=periods_s))
+        yield Finding(reason, explains_passes=Scope(periods_s=periods_s))
 
 
 def _asked_rate_per_s(history: History) -> float:
@@ -85,8 +90,7 @@ def _short_periods_s(sent_s: Sequence[float], rate_per_s: float) -> list[Period]
     for last_s, next_s in pairwise(sent_s):
         behind_s += RATE_SHARE_MIN * (next_s - last_s) - interval_s
         if behind_s > BEHIND_S_MAX:
-            # A pause at the edge of a phase must not touch the adjacent phase.
-            margin_s = min(1.5 * interval_s, (next_s - since_s) / 2)
+            margin_s = min(PAUSE_MARGIN_INTERVALS * interval_s, (next_s - since_s) / 2)
             periods_s.append((since_s + margin_s, next_s - margin_s))
 
         if behind_s > BEHIND_S_MAX or behind_s <= 0:

@@ -1,16 +1,30 @@
 """Checks whether the nodes and the probes got the CPU that the experiment asks for.
 
-All nodes share one machine, so other work can starve them just as a flood of logs does.
-`lab.checkers.machine` measures that, and these doubts say what it could explain. The manual shows
-their docstrings, as `table.py` explains.
+All nodes share one machine, so other work can starve them just as a flood of logs does. Each public
+function is a *doubt*: it yields a `Finding` if the machine, and not the experiment, could explain a
+result. The finding's `Scope` selects these results, by default all of them at any time.
+
+A *link* is one step of the cascade. It fires (a failure) or stays *quiet* (a pass). A node's *cap*
+is the most CPU that it may use. A node is *lost* once it is NotReady, after a grace period without
+a heartbeat. The manual shows the doubts' docstrings.
 """
 
 from collections.abc import Iterator
+from operator import itemgetter
 
-from lab.checkers.doubts.explained import TRIGGER_LINKS, with_effects_of_lost_nodes
-from lab.checkers.doubts.finding import LINKS_BEFORE_GOSSIP, Finding, Scope
+from lab.checkers.doubts.explained import with_effects_of_lost_nodes
+from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.link_numbers import (
+    EVICTION_LINK,
+    FLOOD_LINK,
+    GOSSIP_LINK,
+    KAFKA_LINK,
+    LINKS_BEFORE_GOSSIP,
+    NODE_LOSS_LINK,
+    TRIGGER_LINKS,
+)
 from lab.checkers.links.nodes_not_ready import (
     first_loss_times_s,
     join_names,
@@ -35,9 +49,9 @@ PODS_WEIGHT_SHARE_MIN = 0.5
 """The pods need this share of their intended weight. With the kubelet's default for 2 cores, no
 node is lost."""
 
-LINKS_WITH_KEPT_STATE = (0, 1, 3, 4, 5)
-"""Kafka, Kubernetes and Consul keep the states behind these links. A late probe reads the same."""
-LINKS_OF_NODE_LOSS = (3, 4)
+LINKS_WITH_KEPT_STATE = (KAFKA_LINK, FLOOD_LINK, NODE_LOSS_LINK, EVICTION_LINK, GOSSIP_LINK)
+"""Kafka, Kubernetes and Consul keep the states behind these links, so a late probe still reads the
+right value."""
 
 
 def late_samples(run: MeasuredRun) -> Iterator[Finding]:
@@ -51,9 +65,11 @@ def late_samples(run: MeasuredRun) -> Iterator[Finding]:
 
     late = [sample for sample in run.history.events_of("sample") if sample.get("late")]
     periods_s = merge_periods([(sample.at_s, sample.at_s) for sample in late], gap_s=LATE_GAP_S)
-    scope = Scope(periods_s=periods_s, spared_links=LINKS_WITH_KEPT_STATE)
+
+    # The scope selects starvation (2), and Consul, Vault, the balancer and deploys (6 to 9).
+    scope = Scope(periods_s=periods_s, except_links=LINKS_WITH_KEPT_STATE)
     reason = f"the probes did not get enough CPU: {cost.describe_late_samples()}; run again"
-    yield Finding(reason, failures=scope, quiet=scope)
+    yield Finding(reason, explains_failures=scope, explains_passes=scope)
 
 
 def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
@@ -61,19 +77,22 @@ def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results, and failures from link 5 on.
     """
-    # Without the weight, a flood starves the pods with their agents, and not the node.
-    failures = Scope(spared_links=LINKS_BEFORE_GOSSIP)
-    quiet = Scope(spared_links=TRIGGER_LINKS)
+    # A weight is a cgroup's share of a busy core. If that of the pods is too low, a flood starves
+    # them and their Consul agents, and not the node's kubelet.
     for problem in _weight_problems(run):
-        yield Finding(f"{problem}: run `lab down`, then run again", failures=failures, quiet=quiet)
+        yield Finding(
+            f"{problem}: run `lab down`, then run again",
+            explains_failures=Scope(except_links=LINKS_BEFORE_GOSSIP),
+            explains_passes=Scope(except_links=TRIGGER_LINKS),
+        )
 
 
 def _weight_problems(run: MeasuredRun) -> Iterator[str]:
     """Say if the weights were wrong from the start, or changed during the run."""
     wanted_ratio = run.history.experiment.shape.pods_weight
     weights = run.history.sizing.cpu_weights
-    ratio = pods_weight_ratio(weights) if weights else wanted_ratio
-    if ratio < PODS_WEIGHT_SHARE_MIN * wanted_ratio:
+    ratio = pods_weight_ratio(weights) if weights else None
+    if ratio is not None and ratio < PODS_WEIGHT_SHARE_MIN * wanted_ratio:
         yield (
             f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet "
             f"instead of {wanted_ratio:g} times"
@@ -100,11 +119,11 @@ def saturation(run: MeasuredRun) -> Iterator[Finding]:
         yield first_loss
 
     # A node that was lost although it got its CPU is a real failure, even while the others stall.
-    spared_links = () if first_loss else LINKS_OF_NODE_LOSS
+    except_links = () if first_loss else (NODE_LOSS_LINK, EVICTION_LINK)
     clock = IncidentClock.from_history(run.history)
     for stall in find_stalls(run.history):
         evidence = f"at {clock.describe(stall.period_s[0])}, {stall.description}"
-        scope = Scope(periods_s=[stall.period_s], spared_links=spared_links)
+        scope = Scope(periods_s=[stall.period_s], except_links=except_links)
         yield _saturation_finding(run, evidence, scope)
 
 
@@ -114,7 +133,7 @@ def _saturated_first_loss(run: MeasuredRun) -> Finding | None:
     if not lost_at_s:
         return None
 
-    node, lost_s = next(iter(lost_at_s.items()))
+    node, lost_s = min(lost_at_s.items(), key=itemgetter(1))
     grace_s = run.history.experiment.shape.node_grace_period_s
     shortage = describe_shortage(run.history, node, lost_s, grace_s)
     if shortage is None:
@@ -138,7 +157,7 @@ def _saturation_finding(run: MeasuredRun, evidence: str, scope: Scope) -> Findin
         advice = "use fewer pods"
 
     reason = f"the machine itself was saturated: {evidence}; run again, or {advice}"
-    return Finding(reason, failures=scope)
+    return Finding(reason, explains_failures=scope)
 
 
 def steal_time(run: MeasuredRun) -> Iterator[Finding]:
@@ -158,5 +177,5 @@ def steal_time(run: MeasuredRun) -> Iterator[Finding]:
         f"steal time was high and {join_names(still_lost)} never returned, "
         "so the quiet links prove nothing: run again"
     )
-    # The links from 5 on fire when the lost nodes return.
-    yield Finding(reason, quiet=Scope(spared_links=LINKS_BEFORE_GOSSIP))
+    # The gossip link and all later ones fire only when the lost nodes return.
+    yield Finding(reason, explains_passes=Scope(except_links=LINKS_BEFORE_GOSSIP))

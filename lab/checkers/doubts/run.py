@@ -1,7 +1,8 @@
 """Defines what every doubt and every warning gets to see of a run.
 
-The judge builds a `MeasuredRun` twice. The doubts get the first, with the results as they were
-measured. The warnings get the second, in which the results that a doubt could explain are unknown.
+A *doubt* looks for something other than the experiment that could explain a result, and a *warning*
+only adds a remark. The judge builds a `MeasuredRun` twice. The doubts get the first, with the
+results as measured. The warnings get the second, in which the doubted results are unknown.
 """
 
 from collections.abc import Callable, Collection, Iterable, Sequence
@@ -27,9 +28,9 @@ class MeasuredRun:
         history: the events of the run.
         times: its main moments. Without a steady phase, they all lie at the end of the history.
         requests: the load generator's requests, or None if they are missing or unreadable.
-        links: the results of all links.
+        links: the result for each step of the cascade, which fired or stayed quiet.
         hypothesis: the results of the links that decide the answer.
-        limits: the results of the experiment's limits.
+        limits: the results of the experiment's SLOs.
         actions: what became of the operator's actions.
         answer: what the deciding results add up to.
         doubts: the names of the doubts that were raised. It is empty before they are checked.

@@ -1,17 +1,22 @@
 """Checks whether the machine kept the speed for which the nodes' caps were set.
 
-Under a fixed CPU cap, a faster machine can prevent a collapse, and a slower one can cause it.
-`lab.checkers.speed` measures the speed. A run is *compared* if it is judged against another run, as
-a fix is against its control. The manual shows the docstrings of the doubts, as `table.py` explains.
+A node's *cap* is the most CPU that it may use, and is `shape.cap_multiple` times its use at rest.
+Under a fixed cap, a faster machine can prevent a collapse, and a slower one can cause it. A run is
+*compared* if it is judged against another run, such as a run with a fix against one without.
+
+Each public function is a *doubt*, and the manual shows its docstring. The `Scope` of a `Finding`
+selects the results that it could explain. A *link* is one step of the cascade, and is *quiet* if
+that step did not happen.
 """
 
 from collections.abc import Iterator
 
 from lab.checkers import speed
-from lab.checkers.doubts.explained import ONSET_S, TRIGGER_LINKS, with_effects_of_lost_nodes
+from lab.checkers.doubts.explained import ONSET_S, with_effects_of_lost_nodes
 from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import nodes_not_ready
+from lab.checkers.links.link_numbers import NODE_LOSS_LINK, TRIGGER_LINKS
 from lab.checkers.periods import Period
 from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
@@ -36,7 +41,7 @@ def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
         f"{change.description}, so the quiet links prove nothing: run again; if the CPU's clock "
         "rises with the load, select the performance governor or power mode first"
     )
-    yield Finding(reason, quiet=Scope(spared_links=TRIGGER_LINKS))
+    yield Finding(reason, explains_passes=Scope(except_links=TRIGGER_LINKS))
 
 
 def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
@@ -56,7 +61,7 @@ def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
         cause_s = _until_lost_nodes_returned(slow_s, run)
         scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])
         reason = f"{change.description}, which could explain the failure: run again"
-        yield Finding(reason, failures=scope)
+        yield Finding(reason, explains_failures=scope)
 
 
 def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
@@ -64,7 +69,7 @@ def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
 
     A slower machine also lengthens the flood that starves the nodes.
     """
-    returned_s = find_result(run.links, nodes_not_ready.LINK.number).recovered_at_s
+    returned_s = find_result(run.links, NODE_LOSS_LINK).recovered_at_s
     losses_s = nodes_not_ready.first_loss_times_s(run.history, run.times).values()
     if returned_s is None or not losses_s:
         return slow_s

@@ -1,7 +1,8 @@
 """Lists every doubt.
 
-A doubt makes the links and limits that it could explain unknown, and a run that has one is never as
-expected. To add a doubt, write a function that yields findings, and give it a line in `DOUBTS`.
+A *doubt* is something other than the experiment that could explain a result, such as a busy
+machine. It makes that result unknown, and a run with a doubt never counts as expected. To add a
+doubt, write a function that yields a `Finding` for each instance, and give it a line in `DOUBTS`.
 
 Users see that function's name and docstring in docs/reference/verdict.md. The first paragraph says
 when the doubt is raised. The second, if there is one, begins with "It could explain".
@@ -24,9 +25,10 @@ class Doubt:
     Args:
         find: the function that checks a run, and gives the doubt its name and its description.
         is_conditional: the doubt is raised only if it explains a result that matters. Any other
-            doubt always rules out the verdict held.
+            doubt always rules out the verdict "held", which says that the platform stayed healthy.
         needs_steady_phase: the doubt is not checked in a run whose steady phase never ended.
-        is_about_machine: the calibration may be wrong too, so the next run measures again.
+        is_about_machine: the lab's stored measurement of the machine may be wrong too, so the next
+            run measures again.
     """
 
     find: Callable[[MeasuredRun], Iterable[Finding]]
@@ -46,7 +48,7 @@ class Doubt:
 
     @property
     def explains(self) -> str:
-        """Return words such as "quiet results", or "" if the doubt only rules out held."""
+        """Return words such as "quiet results", or "" if the docstring has no second paragraph."""
         sentence = " ".join(self._paragraphs()[1:])
         return sentence.removeprefix("It could explain ").removesuffix(".")
 
@@ -91,4 +93,4 @@ DOUBTS = (
 """All doubts, in the order in which the verdict and the manual list them."""
 
 CRASHED_CHECK = "crashed-check"
-"""A check that raises an error gives a doubt with this name, which rules out the verdict held."""
+"""A check that raises an error gives a doubt with this name, which rules out "held"."""

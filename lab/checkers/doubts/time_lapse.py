@@ -1,9 +1,11 @@
 """Checks whether a time-lapse stood in fairly for a long outage.
 
 In a *time-lapse*, the pods write the logs of a long outage during a short pause of Kafka. That is
-hard work, for which the nodes' CPU caps are lifted. When Kafka returns, all lines must be written,
-and the nodes must be at rest under their caps again. The manual shows the doubt's docstring, as
-`table.py` explains.
+hard work, for which the nodes' CPU limits (*caps*) are lifted. When Kafka returns, all lines must
+be written, and the nodes must be at rest under their caps again.
+
+`harmful_time_lapse` is a *doubt*, and the manual shows its docstring. The `Scope` of its `Finding`
+selects the failures, or the passed (*quiet*) results, that the time-lapse could explain.
 """
 
 from collections.abc import Iterator
@@ -11,7 +13,7 @@ from statistics import fmean
 
 from lab.checkers.doubts.finding import Finding, Scope, since
 from lab.checkers.doubts.run import MeasuredRun
-from lab.checkers.links import broker_away
+from lab.checkers.links.link_numbers import KAFKA_LINK
 from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names
 from lab.checkers.series import present_values, samples_between, steady_values
 from lab.checkers.time_lapse import measure_backlog
@@ -41,13 +43,13 @@ def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
         return
 
     problems = []
-    quiet = None
+    passes = None
     if backlog.written_s < WRITTEN_SHARE_MIN * backlog.asked_s:
         problems.append(
             f"the pods wrote the logs of only {backlog.written_s:.0f} s "
             f"instead of {backlog.asked_s:g} s"
         )
-        quiet = Scope(spared_links=(broker_away.LINK.number,))
+        passes = Scope(except_links=(KAFKA_LINK,))
 
     failures = None
     if unrest := list(_describe_unrest(run, returned_s=end.at_s)):
@@ -59,7 +61,7 @@ def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
             f"the backlog was not written without harm: {'; '.join(problems)}; "
             "lengthen the pause with outage_s, and also set workload.backlog_s"
         )
-        yield Finding(reason, failures=failures, quiet=quiet)
+        yield Finding(reason, explains_failures=failures, explains_passes=passes)
 
 
 def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:
@@ -74,7 +76,7 @@ def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:
     if lost:
         yield f"the lab lost {join_names(lost)} before Kafka returned"
 
-    app_nodes = run.history.targets("sidecar_cpu_cores")
+    app_nodes = run.history.targets("sidecar_cpu_cores")  # Only app nodes run sidecars.
     busy = [node for node in app_nodes if _is_busy(run, node, returned_s)]
     if busy:
         yield f"{join_names(busy)} still used most of the CPU cap when Kafka returned"

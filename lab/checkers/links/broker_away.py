@@ -1,11 +1,13 @@
 """Checks link 0: the Kafka broker does not answer.
 
-A probe keeps asking the broker for its metadata. The link fires at the start of the first silence
-that is too long to be chance.
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+A probe keeps asking the broker for its metadata, and this link fires at the start of the first
+silence that is too long to be chance.
 """
 
 from itertools import groupby
 
+from lab.checkers.links.link_numbers import KAFKA_LINK
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -22,6 +24,8 @@ CONSECUTIVE_FAILURES = 2
 """A silence needs this many unanswered requests, because a busy host can lose a single answer."""
 SILENCE_S_MIN = 5
 """A broker on a starved node can be silent for 2 s. A real outage takes much longer than this."""
+
+RECOVERED_SILENCE_S_MAX = SILENCE_S_MIN / 2
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -45,13 +49,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if fired_at_s is None:
         return measurement.quiet("the broker answered the whole time")
 
-    recovered_at_s = recovery_time_s(later_silence, SILENCE_S_MIN / 2, fired_at_s)
+    recovered_at_s = recovery_time_s(later_silence, RECOVERED_SILENCE_S_MAX, fired_at_s)
     reason = f"the broker did not answer for up to {longest_s:.0f} s"
     return measurement.fired(reason, fired_at_s, recovered_at_s)
 
 
 def _first_silence_at_s(requests: Series) -> float | None:
-    """Return the start of the first silence that is long enough to fire the link."""
     for is_silent, group in groupby(requests, key=lambda request: request.value is None):
         if not is_silent:
             continue
@@ -72,7 +75,7 @@ def answered_at_s(history: History, since_s: float) -> float | None:
 
 
 LINK = Link(
-    number=0,
+    number=KAFKA_LINK,
     title="Kafka away",
     short="Kafka away",
     measure="seconds since the broker last answered",

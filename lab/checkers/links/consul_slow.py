@@ -1,10 +1,10 @@
 """Checks link 6: Consul answers slowly, or fails to answer.
 
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+
 Probes read from Consul in two *places*: through the pods' own agents, and at the servers. The link
 follows the p99 and the share of failures of each place in a sliding window. Both places have the
 same threshold, which derives from the agents' reads in the steady phase.
-
-`lab.checkers.consul_reads` decides which reads say something about Consul at all.
 """
 
 import math
@@ -14,6 +14,7 @@ from typing import Any, Self
 
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.consul_reads import found_no_agent, reads_at_servers, reads_that_reached_consul
+from lab.checkers.links.link_numbers import CONSUL_LINK, EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
 from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -60,7 +61,10 @@ FAILED_SHARE_MIN = 0.2
 
 THROUGH_AGENTS = "through the agents"
 AT_SERVERS = "at the servers"
-CAUSES_BY_PLACE = {AT_SERVERS: (4, 5), THROUGH_AGENTS: (2, 5)}
+CAUSES_BY_PLACE = {
+    AT_SERVERS: (EVICTION_LINK, GOSSIP_LINK),
+    THROUGH_AGENTS: (STARVATION_LINK, GOSSIP_LINK),
+}
 """The links that can slow down each place. Evictions change the catalog, which wakes the blocking
 queries at the servers. A starved node slows down only its own agents."""
 
@@ -88,7 +92,6 @@ class _Place:
         return min((begin_s for begin_s, _ in slow_s + failing_s), default=None)
 
     def recovered_at_s(self, fast_ms: float, since_s: float) -> float | None:
-        """Return the time from which the reads stayed fast and were answered."""
         just_below_threshold = math.nextafter(FAILED_SHARE_MIN, 0)
         answered_s = recovery_time_s(self.failed_share, just_below_threshold, since_s)
         fast_s = recovery_time_s(self.p99_ms, fast_ms, since_s)
@@ -136,8 +139,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _threshold_ms(history: History, steady_p99_ms: float) -> float:
-    # With a longer period, the CPU cap stalls a healthy node for longer. Consul does not cause that
-    # part of the steady p99, so it is not multiplied.
+    # A node's CPU limit (its cap) is enforced per period, and a longer period stalls even a healthy
+    # node for longer. Consul does not cause that part of the steady p99, so it is not multiplied.
     extra_stall_ms = 1000 * (history.experiment.shape.cap_period_s - CAP_PERIOD_S)
     return max(SLOW_P99_FACTOR * (steady_p99_ms - extra_stall_ms), _lowest_threshold_ms(history))
 
@@ -172,6 +175,7 @@ def _fired_result(
     if (measurement.peak or 0) >= threshold_ms:
         reason = f"the {_describe_rise(measurement.steady.high, measurement.peak)}; {reason}"
 
+    # The servers are the last place, and their causes rank first.
     causes = [cause for place in reversed(places) for cause in CAUSES_BY_PLACE[place.name]]
     measurement.evidence["explained_by"] = list(dict.fromkeys(causes))
     return measurement.fired(reason, fired_at_s, latest_time_s(recoveries_s))
@@ -227,7 +231,7 @@ def agent_reads(history: History) -> list[Sample]:
 
 def p99_ms_between(reads: Series, begin_s: float, end_s: float) -> float | None:
     """Return the p99 of the reads in a period. A read without an answer counts as a time-out."""
-    reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS, refused=True)
+    reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS, include_failures=True)
     return series_percentile([read for read in reads if begin_s <= read.at_s <= end_s], 0.99)
 
 
@@ -238,7 +242,6 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
 
 def _sliding_p99(reads: Series) -> list[Sample]:
-    """Return the `capped_p99` of the window that ends at each read."""
     p99s = []
     for window in sliding_windows(reads, READ_WINDOW_S):
         values_ms = present_values(window)
@@ -304,12 +307,12 @@ def _is_bad_read(read: Event, result: LinkResult) -> bool:
 
 
 LINK = Link(
-    number=6,
+    number=CONSUL_LINK,
     title="Consul slow",
     short="Consul",
     measure="p99 of reads through a pod's own agent or at the servers, over a sliding window",
     unit="ms",
-    causes=(2, 4, 5),
+    causes=(STARVATION_LINK, EVICTION_LINK, GOSSIP_LINK),
     sources=("agent_read_ms", "consul_read_ms"),
     used_samples=agent_reads,
     shown_if={

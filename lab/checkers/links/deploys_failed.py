@@ -1,5 +1,7 @@
 """Checks link 9: deploys fail.
 
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+
 A probe keeps deploying a canary service in the steps of `CAUSES_BY_STEP`. Each deploy leaves one
 sample, with its duration or with the step that failed. That step tells which earlier link is the
 likely cause.
@@ -10,6 +12,13 @@ from dataclasses import replace
 from typing import Any
 
 from lab.checkers.conditions import consecutive_failures
+from lab.checkers.links.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    DEPLOY_LINK,
+    STARVATION_LINK,
+    VAULT_LINK,
+)
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -35,13 +44,13 @@ NOT_STARTED = (ReasonCode.NOT_ASKED, ReasonCode.PROBE_FAILED)
 """A sample with one of these reasons is no failed deploy, because the probe never began it."""
 
 CAUSES_BY_STEP = {
-    "token": (7, 6),
-    "register": (6,),
-    "serve": (8, 6),
-    "deregister": (6,),
-    "revoke": (7, 6),
+    "token": (VAULT_LINK, CONSUL_LINK),
+    "register": (CONSUL_LINK,),
+    "serve": (BALANCER_LINK, CONSUL_LINK),
+    "deregister": (CONSUL_LINK,),
+    "revoke": (VAULT_LINK, CONSUL_LINK),
 }
-"""The links that each step depends on. Vault (7) and the balancer (8) in turn need Consul (6)."""
+"""The links that each step depends on. Vault and the balancer in turn need Consul."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -76,7 +85,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     )
     fired_at_s = max(turned_bad_at_s(first_failure), times.steady_end_s)
     measurement.evidence["explained_by"] = list(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
-    return measurement.fired(reason, fired_at_s, recovery_time_s(streaks, 0, fired_at_s))
+    recovered_at_s = recovery_time_s(streaks, threshold=0, fired_at_s=fired_at_s)
+    return measurement.fired(reason, fired_at_s, recovered_at_s)
 
 
 def started_deploys(history: History) -> list[Sample]:
@@ -86,7 +96,10 @@ def started_deploys(history: History) -> list[Sample]:
 
 
 def _start_of_first_streak(deploys: Series, streaks: Series) -> Sample | None:
-    """Return the first of the failed deploys that fire the link. `streaks` has one count each."""
+    """Return the first of the failed deploys that fire the link.
+
+    `streaks` has the number of failures in a row at each of the deploys.
+    """
     for index, streak in enumerate(streaks):
         if streak.value == CONSECUTIVE_FAILURES:
             return deploys[index - CONSECUTIVE_FAILURES + 1]
@@ -126,13 +139,13 @@ def _describe_failures(result: LinkResult, _: RunTimes) -> str:
 
 
 LINK = Link(
-    number=9,
+    number=DEPLOY_LINK,
     title="Deploys fail",
     short="deploys",
     measure="consecutive failed canary deploys",
     unit="deploys",
-    causes=(2, 6, 7, 8),
-    series="deploy_ms",
+    causes=(STARVATION_LINK, CONSUL_LINK, VAULT_LINK, BALANCER_LINK),
+    needs_probe_for="deploy_ms",
     sources=("deploy_ms",),
     shown_if={"deploy_ms": _is_failed_deploy},
     check=check,

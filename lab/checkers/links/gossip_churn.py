@@ -1,14 +1,16 @@
 """Checks link 5: many members of Consul's gossip pool fail, leave or join.
 
-The link fires if too large a share of the pool changes within a sliding window (the *churn*), or
-is gone at the same time. Members whose pods a fault replaces on purpose do not count. Others that
-left in good order count only within the window. `lab.checkers.members` does the counting.
+A *link* is one step of the cascade. This one *fires* if too large a share of the pool changes
+within a sliding window (the *churn*), or is gone at the same time. Otherwise it is *quiet*. Members
+whose pods a fault replaces on purpose do not count. Others that left in good order count only
+within the window.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from lab.checkers.links.link_numbers import EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
 from lab.checkers.members import (
     CHURN_WINDOW_S,
     FALSE_POSITIVES_ALLOWED,
@@ -48,9 +50,6 @@ CHANGED_MEMBERS_MIN = 4
 CHURN_DURATION_S_MIN = 2
 """The churn must last for more than one sample."""
 
-STARVATION_LINK = 2
-EVICTION_LINK = 4
-
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if the churn, or the share of lost members, is clearly above its steady state."""
@@ -64,6 +63,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     evidence = _collect_evidence(history, times, pool_size)
     measurement = Measurement(LINK, steady_churn, peak_value(later_churn), evidence)
 
+    # Either share must rise by this margin above its steady state. A recovery allows half of it.
     margin = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool_size)
     lost = lost_share(history, times)
     lost_threshold = max(steady_values(lost, times), default=0.0) + margin
@@ -177,8 +177,8 @@ def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | N
     """Count the pool's errors after the steady phase, as one server sees them.
 
     A *phantom* is the return of a member without a running process. A *false positive* is a running
-    member that is declared failed. The server is normally a healthy member, so its false positives
-    are the FP- of the literature. The series `gossip_fp` samples FP at any member.
+    member that is declared failed. The literature calls them FP at any member, and FP- at a healthy
+    one, which the server normally is. `waves` is the most returns of a single member.
     """
     returns = [event for event in _rejoin_events(history) if times.is_judged(event.at_s)]
     returns_by_member = Counter(str(event["member"]) for event in returns)
@@ -239,7 +239,7 @@ def _departure_verb(evidence: Mapping[str, Any]) -> str:
 
 
 LINK = Link(
-    number=5,
+    number=GOSSIP_LINK,
     title="Gossip churns",
     short="gossip",
     measure="members that failed, left or joined in the last 20 s, as a share of the steady pool",

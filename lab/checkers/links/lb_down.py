@@ -1,5 +1,7 @@
 """Checks link 8: the load balancer fails its users.
 
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+
 The balancer gets its backends from Consul's catalog. Any of three conditions fires the link: its
 configuration is stale, it has lost too many backends, or too many requests through it fail.
 """
@@ -7,11 +9,19 @@ configuration is stale, it has lost too many backends, or too many requests thro
 from itertools import pairwise
 
 from lab.checkers.conditions import Condition, is_unanswered, judge_conditions, passed_age_at_s
+from lab.checkers.links.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    EVICTION_LINK,
+    GOSSIP_LINK,
+    STARVATION_LINK,
+)
 from lab.checkers.onset import failures_onset_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
+    covered_time_s,
     failing_share,
     latencies_ms,
     peak_value,
@@ -27,19 +37,21 @@ from lab.history.history import Event, History, Sample
 
 STALE_CONFIG_AGE_S = 15
 """A configuration is stale at this age, which is five times the normal delay of a change."""
+STALE_AGE_FACTOR = 3
+"""The age must also reach this multiple of the highest age in the steady phase."""
 
 LOST_SHARE_MIN = 0.5
 """Losing this share of the backends is an outage for the users. One node in five is only 0.2."""
 BACKENDS_DOWN_S = 4
 """The loss must last for three samples. A reload alone loses no backends."""
-LOST_BACKENDS_CAUSES = (4, 5, 2)
-"""Backends are lost to evictions (4), to gossip that removes them (5), or to starvation (2)."""
+LOST_BACKENDS_CAUSES = (EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK)
+"""These links can take backends away, the likeliest first."""
 
 WINDOW_S = 20
 WINDOW_REQUESTS_MIN = 10
 FAILURES_MIN = 3
 FAILED_SHARE_MIN = 0.2
-"""A fifth of a window's requests must fail, and at least three, as for Consul's reads (link 6)."""
+"""A fifth of a window's requests must fail, and at least three, as for Consul's reads."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -74,7 +86,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _stale_config_condition(ages: Series, steady_age_s: float) -> Condition:
-    stale_s = max(STALE_CONFIG_AGE_S, 3 * steady_age_s)
+    stale_s = max(STALE_CONFIG_AGE_S, STALE_AGE_FACTOR * steady_age_s)
     return Condition(
         ages,
         threshold=stale_s,
@@ -82,7 +94,7 @@ def _stale_config_condition(ages: Series, steady_age_s: float) -> Condition:
         description="its configuration was up to {peak} s old",
         summary="the load balancer's configuration was up to {peak} s old",
         began_at_s=lambda age: passed_age_at_s(age, stale_s),
-        explained_by=(6,),
+        explained_by=(CONSUL_LINK,),
     )
 
 
@@ -154,7 +166,7 @@ def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
 def _renders_per_min(counter: Series) -> float | None:
     """Return how often the configuration was rendered between the first and the last sample."""
     counts = timed_values(counter)
-    watched_s = counts[-1][0] - counts[0][0] if counts else 0
+    watched_s = covered_time_s(counts)
     if watched_s <= 0:
         return None
 
@@ -171,13 +183,13 @@ def _shows_lost_backends(live: Event, result: LinkResult) -> bool:
 
 
 LINK = Link(
-    number=8,
+    number=BALANCER_LINK,
     title="Load balancer fails",
     short="balancer",
     measure="seconds since the balancer last had the same backends as Consul's healthy instances",
     unit="s",
-    causes=(2, 4, 5, 6),
-    series="lb_config_age_s",
+    causes=(STARVATION_LINK, EVICTION_LINK, GOSSIP_LINK, CONSUL_LINK),
+    needs_probe_for="lb_config_age_s",
     sources=("lb_config_age_s", "lb_backends_live", "lb_answer_ms"),
     shown_if={
         "lb_config_age_s": lambda age, _: (age["value"] or 0) >= STALE_CONFIG_AGE_S,

@@ -1,30 +1,35 @@
 """Checks link 1: logs pile up while the broker is away, and then flood it.
 
 The *backlog* is the size of the log lines that are written but not yet delivered. The *flood* is
-the time in which the shippers catch up. The link fires if the backlog, or the rate at which lines
-reach the broker, is far above the steady range. Later links count from the flood, so this module
-also tells when it began and ended.
+the time in which the shippers catch up. Instead of an outage, a *burst* of requests can cause it.
+
+A *link* is one step of the cascade. This one *fires* if the backlog, or the rate at which lines
+reach the broker, is far above the steady range, and is *quiet* otherwise. Later links count from
+the flood, so this module also tells when it began and ended.
 """
 
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.links.link_numbers import FLOOD_LINK, KAFKA_LINK
 from lab.checkers.periods import Period
 from lab.checkers.result import Link, LinkResult, Measurement, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     combined_samples,
+    covered_time_s,
     first_crossing,
     fit_line,
     has_enough_samples,
     peak_after_steady,
     peak_value,
     percentile,
+    present_values,
     recovery_time_s,
     samples_after_steady,
     samples_between,
@@ -43,10 +48,10 @@ LINE_BYTES = 200
 BACKLOG_GROWTH_FACTOR = 10
 """The link fires at this multiple of the steady backlog. Normal batches easily double it."""
 BACKLOG_SHIPPING_S_MIN = 10
-"""The backlog must also equal this much steady shipping, because a stalled host causes 2 to 5 s."""
+"""The backlog must also hold the logs of this many seconds, as a stalled host causes 2 to 5 s."""
 BACKLOG_GROWTH_S_MAX = 30
-"""Growth by this much steady shipping is always enough. Filebeat flushes every 10 s, so ten times
-its backlog would be 100 s."""
+"""Growth by the logs of this many seconds is always enough. Filebeat flushes every 10 s, so ten
+times its backlog would be 100 s."""
 BACKLOG_BYTES_MIN = 20_000
 """With almost idle shippers, the backlog must still reach about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
@@ -111,17 +116,14 @@ def total_backlog(history: History) -> list[Sample]:
 def _fired_at_s(
     history: History, times: RunTimes, later_backlog: Series, levels: _BacklogLevels
 ) -> float | None:
-    """Return when the backlog or the rate first passed its threshold."""
-    rates = history.samples("shipped_lines_per_s")
-    steady_rate = steady_range(rates, times)
-    flood_rate = math.inf
-    if steady_rate:
-        flood_rate = max(RATE_GROWTH_FACTOR * steady_rate.high, LINES_PER_S_MIN)
+    crossings = [first_crossing(later_backlog, levels.threshold_bytes, BACKLOG_SUSTAINED_S)]
 
-    crossings = [
-        first_crossing(later_backlog, levels.threshold_bytes, BACKLOG_SUSTAINED_S),
-        first_crossing(samples_after_steady(rates, times), flood_rate, RATE_SUSTAINED_S),
-    ]
+    rates = history.samples("shipped_lines_per_s")
+    if steady_rate := steady_range(rates, times):
+        flood_rate = max(RATE_GROWTH_FACTOR * steady_rate.high, LINES_PER_S_MIN)
+        later_rates = samples_after_steady(rates, times)
+        crossings.append(first_crossing(later_rates, flood_rate, RATE_SUSTAINED_S))
+
     return min((crossing.at_s for crossing in crossings if crossing), default=None)
 
 
@@ -132,7 +134,12 @@ def _backlog_levels(history: History, backlog: Series, times: RunTimes) -> _Back
     threshold_bytes = _threshold_bytes(steady_mean(backlog, times), lines_per_s)
 
     steady_p99_bytes = percentile(steady_values(backlog, times) or [0.0], 0.99)
-    return _BacklogLevels(threshold_bytes, max(2 * steady_p99_bytes, threshold_bytes / 5))
+    return _BacklogLevels(threshold_bytes, _tolerated_bytes(steady_p99_bytes, threshold_bytes))
+
+
+def _tolerated_bytes(usual_bytes: float, threshold_bytes: float) -> float:
+    """Return the size that is still unremarkable: twice the usual, or a fifth of the threshold."""
+    return max(2 * usual_bytes, threshold_bytes / 5)
 
 
 def _threshold_bytes(steady_bytes: float, shipped_lines_per_s: float) -> float:
@@ -188,26 +195,27 @@ def _noise_bytes(backlog: Series, shipped_lines_per_s: float, times: RunTimes) -
     variation_bytes = percentile(residuals, 0.99) - percentile(residuals, 0.01)
 
     level_bytes = min(steady_mean(backlog, times), variation_bytes)
-    return max(2 * variation_bytes, _threshold_bytes(level_bytes, shipped_lines_per_s) / 5)
+    return _tolerated_bytes(variation_bytes, _threshold_bytes(level_bytes, shipped_lines_per_s))
 
 
 def _final_growth(
     backlog: Series, times: RunTimes, levels: _BacklogLevels, noise_bytes: float
 ) -> float | None:
-    """Measure the figure that `growth_bytes_per_s` describes."""
+    """Return the backlog's final trend in bytes per second, 0 for noise, or None if unknown."""
     # Only the second half of the time after the last fault and the flood phase counts, because a
     # shipper may still pause between retries in the first.
     undisturbed_s = max(times.from_release_s, times.flood_end_s or 0.0)
     samples = samples_between(backlog, (undisturbed_s + times.end_s) / 2, times.end_s)
     sizes = timed_values(samples)
 
-    watched_s = sizes[-1][0] - sizes[0][0] if has_enough_samples(samples) else 0.0
-    if watched_s >= WATCHED_S_MIN:
+    watched_s = covered_time_s(sizes)
+    if has_enough_samples(samples) and watched_s >= WATCHED_S_MIN:
         slope = fit_line(sizes).slope
         return round(slope, 1) if abs(slope) * watched_s > noise_bytes else 0.0
 
-    latest = timed_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
-    ends_normal = bool(latest) and latest[-1][1] <= levels.normal_bytes
+    # Without a trend, only a backlog that ends at a normal size is known not to grow.
+    latest = present_values(samples_between(backlog, times.end_s - WATCHED_S_MIN, times.end_s))
+    ends_normal = bool(latest) and latest[-1] <= levels.normal_bytes
     return 0.0 if ends_normal else None
 
 
@@ -247,10 +255,8 @@ def has_burst(history: History) -> bool:
     return history.first_event("locust", profile="flood") is not None
 
 
-def burst_end_s(history: History, times: RunTimes) -> float:
-    """Return when the synthetic log burst ended, or 0 if the run had none."""
-    if not has_burst(history):
-        return 0.0
+def burst_end_s(times: RunTimes) -> float:
+    """Return when the burst ended, in a run that `has_burst`."""
     return times.flood_end_s or times.end_s
 
 
@@ -262,7 +268,7 @@ def flood_period_s(history: History, times: RunTimes) -> Period | None:
     """
     burst = history.first_event("locust", profile="flood", change="start")
     if burst:
-        return burst.at_s, drained_at_s(history, times, burst_end_s(history, times)) or times.end_s
+        return burst.at_s, drained_at_s(history, times, burst_end_s(times)) or times.end_s
 
     begin_s = flood_at_s(history, times)
     if begin_s is None or check(history, times).status != "fired":
@@ -283,11 +289,11 @@ def drained_at_s(history: History, times: RunTimes, since_s: float) -> float | N
 
     just_before = timed_values(samples_between(backlog, since_s - BACKLOG_SUSTAINED_S, since_s))
     sizes = just_before[-1:] + timed_values(samples_between(backlog, since_s, times.end_s))
-    # The last sample has no successor. This one lets it count as still falling.
-    sizes.append((times.end_s, -1.0))
+    next_sizes = [size for _, size in sizes[1:]]
 
-    for (at_s, size), (_, next_size) in pairwise(sizes):
-        has_levelled_off = size < levels.threshold_bytes and next_size >= size
+    for (at_s, size), next_size in zip_longest(sizes, next_sizes):
+        stops_falling = next_size is not None and next_size >= size
+        has_levelled_off = stops_falling and size < levels.threshold_bytes
         if size <= levels.normal_bytes or has_levelled_off:
             return max(at_s, since_s)
     return None
@@ -302,12 +308,12 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
 
 
 LINK = Link(
-    number=1,
+    number=FLOOD_LINK,
     title="Logs pile up, then flood",
     short="log flood",
     measure="log bytes on all nodes that have not reached the broker yet",
     unit="B",
-    causes=(0,),
+    causes=(KAFKA_LINK,),
     sources=("log_backlog_bytes", "shipped_lines_per_s"),
     shown_by=("log_backlog_bytes", "shipped_lines_per_s"),
     check=check,

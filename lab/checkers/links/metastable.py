@@ -1,6 +1,8 @@
 """Checks link 10: the failure outlasts its cause, which makes it a metastable failure.
 
-This link has no probe, and is judged from the results of the *platform links*, those from 3 on.
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+This link has no probe. It is judged from the *platform links*, those from the loss of nodes (3) on.
+
 The *trigger* is a fault or a synthetic log burst. The *cause* is gone once the trigger has ended
 and the backlog of logs has drained. From then on, the platform has `metastable_after_s` to recover.
 """
@@ -23,8 +25,9 @@ from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 
 LINK_NUMBER = METASTABLE_LINK
+LINK_NUMBER_MAX = 99
 LINKS_THAT_MUST_RECOVER = tuple(
-    link for link in range(FIRST_PLATFORM_LINK, 100) if link != LINK_NUMBER
+    link for link in range(FIRST_PLATFORM_LINK, LINK_NUMBER_MAX + 1) if link != LINK_NUMBER
 )
 """The numbers of the platform links, including any that are added later."""
 STALLED_S = 60.0
@@ -44,6 +47,7 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     """Fire if one of the `earlier` platform links has not recovered in time."""
     platform = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
 
+    # Nodes that a fault takes away have no time to return in a run without a recovery phase.
     nodes_stay_away = find_planned_losses(history) and not history.experiment.recovery_s
     if nodes_stay_away or (times.release_s is None and had_fault(history)):
         return LINK.result("unknown", "no fault was healed before the run ended")
@@ -74,7 +78,6 @@ def _judge_without_trigger(platform: Sequence[LinkResult]) -> LinkResult:
 def _judge_during_flood(
     history: History, times: RunTimes, platform: Sequence[LinkResult]
 ) -> LinkResult:
-    """Judge a run that did not see the end of its flood."""
     if fired_platform_links(platform):
         gaps = describe_gaps_at_end(history, times, "log_backlog_bytes", total_backlog(history))
         if gaps:
@@ -98,6 +101,7 @@ def _judge_after_cause(
             reason += "; to watch for a recovery, run it without --stop-early"
         return LINK.result("unknown", reason, evidence=evidence)
 
+    # A link is "still out" if it was out of its steady range at the deadline.
     fired_later = []
     still_out = []
     for result in fired_platform_links(platform):
@@ -161,9 +165,9 @@ def _trigger_end_s(history: History, times: RunTimes) -> float | None:
         return times.from_release_s
 
     answered_s = answered_at_s(history, times.from_release_s)
-    if answered_s is None:
-        return None
-    return max(answered_s, burst_end_s(history, times))
+    if answered_s is not None and has_burst(history):
+        return max(answered_s, burst_end_s(times))
+    return answered_s
 
 
 def _find_cause_end(history: History, times: RunTimes, trigger_end_s: float) -> _CauseEnd | None:
@@ -221,7 +225,7 @@ def first_failure_s(links: Sequence[LinkResult]) -> float | None:
 
 
 def had_fault(history: History) -> bool:
-    """Return whether a fault was injected. Remedies leave the same events, but do not count."""
+    """Return whether a fault was injected. Countermeasures are recorded alike, but do not count."""
     return any(not fault.is_remedy for fault in history.faults)
 
 

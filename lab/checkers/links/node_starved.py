@@ -1,13 +1,15 @@
 """Checks link 2: a node's kubelet and container runtime stop working properly.
 
-That can happen in two ways, and the one that began first gives the result:
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+This one can fire in two ways, and the one that began first gives the result:
 
 * The node is *starved*. Its lease expires, or it is short of CPU and also shows a symptom: a
   missed lease renewal, or slow answers from the runtime.
 * The runtime is *blocked*. The node has CPU, but the runtime does not report a container's status,
   or the kubelet no longer lists its containers.
 
-The *lease gap* is the time since the kubelet's last heartbeat. *CRI* is the runtime's API.
+The *lease gap* is the time since the kubelet's last heartbeat. *CRI* is the runtime's API. A
+*cap* is the CPU limit of a whole node, which the kernel enforces by throttling.
 """
 
 import math
@@ -15,6 +17,7 @@ from collections.abc import Collection
 from typing import Any
 
 from lab.checkers.conditions import is_unanswered
+from lab.checkers.links.link_numbers import FLOOD_LINK, STARVATION_LINK
 from lab.checkers.links.nodes_not_ready import describe_node_count
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.periods import Period
@@ -87,9 +90,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     saturated = _saturated_periods(history, throttling, times)
     shortages = _throttled_periods(throttling, times) | saturated
 
-    # A runtime that stalls while all cores are busy is starved, not blocked.
     cri_calls = samples_of_running_nodes(history, "cri_latency_ms")
     slow_runtime = _slow_runtime_periods(cri_calls, times)
+
+    # A runtime that stalls while all cores are busy is starved, not blocked. So on such a node,
+    # every stall counts as a symptom, also those during a shortage.
     for node, at_s in _blocked_since(history, shortages={}, times=times).items():
         if node in saturated:
             slow_runtime.setdefault(node, []).append((at_s, at_s + RUNTIME_BLOCKED_S))
@@ -127,7 +132,7 @@ def _throttled_periods(throttling: Series, times: RunTimes) -> PeriodsByNode:
 
 
 def _saturated_periods(history: History, throttling: Series, times: RunTimes) -> PeriodsByNode:
-    """Return when each uncapped node of an existing cluster was short of CPU.
+    """Return when each uncapped node of a user's own cluster was short of CPU.
 
     Such a node is never throttled, so the sign is that it uses nearly all its cores.
     """
@@ -145,10 +150,10 @@ def _saturated_periods(history: History, throttling: Series, times: RunTimes) ->
 def _slow_runtime_periods(cri_calls: Series, times: RunTimes) -> PeriodsByNode:
     # The steady range covers all nodes, because each is sampled only every 4 s.
     steady_ms = steady_range(cri_calls, times)
-    threshold_ms = math.inf
-    if steady_ms:
-        threshold_ms = max(CRI_SLOWDOWN_FACTOR * steady_ms.high, SLOW_CRI_MS_MIN)
+    if steady_ms is None:
+        return {}
 
+    threshold_ms = max(CRI_SLOWDOWN_FACTOR * steady_ms.high, SLOW_CRI_MS_MIN)
     calls_by_node = by_target(_later_cri_calls(cri_calls, times))
     return {node: _slow_call_periods(calls, threshold_ms) for node, calls in calls_by_node.items()}
 
@@ -174,7 +179,6 @@ def _slow_call_periods(calls: Series, threshold_ms: float) -> list[Period]:
 def _starved_since(
     gaps: Series, shortages: PeriodsByNode, slow_runtime: PeriodsByNode, times: RunTimes
 ) -> dict[str, float]:
-    """Return the starved nodes, each with the time at which it began to starve."""
     starved_since = {}
     for node, node_gaps in by_target(gaps).items():
         steady_gap_s = _steady_p99(node_gaps, times)
@@ -335,6 +339,7 @@ def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
 
 
 def _lasted_into_flood(recovered_at_s: float | None, times: RunTimes) -> bool:
+    """Return whether the node had not recovered when the last fault was healed."""
     return not recovered_at_s or recovered_at_s > times.from_release_s
 
 
@@ -352,12 +357,12 @@ def _is_slow_cri_call(call: Event, result: LinkResult) -> bool:
 
 
 LINK = Link(
-    number=2,
+    number=STARVATION_LINK,
     title="Runtime and kubelet starve",
     short="starved",
     measure="seconds since the kubelet renewed its node's lease",
     unit="s",
-    causes=(1,),
+    causes=(FLOOD_LINK,),
     sources=("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"),
     shown_if={
         "lease_gap_s": lambda gap, _: (gap["value"] or 0) > MISSED_RENEWAL_GAP_S,

@@ -1,5 +1,7 @@
 """Checks link 3: Kubernetes marks nodes as NotReady.
 
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+
 A node is *lost* while its Ready condition is False or Unknown. One lost node fires the link at
 once, because Kubernetes has already waited for a grace period. A fault that takes a node away on
 purpose *excuses* that loss, from the fault's start until shortly after its heal.
@@ -11,6 +13,7 @@ from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import Any
 
+from lab.checkers.links.link_numbers import NODE_LOSS_LINK, STARVATION_LINK
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
@@ -104,6 +107,7 @@ def _unexcused_losses(
             if not state.is_lost or state.begin_s < since_s:
                 continue
 
+            # If a fault excuses the start of the loss, only the time after that excuse counts.
             begin_s = state.begin_s
             for planned in planned_losses:
                 if planned.excuses(node, begin_s):
@@ -223,12 +227,12 @@ def _describe_losses(result: LinkResult, _: RunTimes) -> str:
 
 
 LINK = Link(
-    number=3,
+    number=NODE_LOSS_LINK,
     title="Nodes NotReady",
     short="NotReady",
     measure="nodes that are not Ready",
     unit="nodes",
-    causes=(2,),
+    causes=(STARVATION_LINK,),
     sources=("nodes_not_ready",),
     shown_by=("node",),
     check=check,

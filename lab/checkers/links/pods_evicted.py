@@ -1,4 +1,6 @@
-"""Checks link 4: Kubernetes evicts the pods of lost nodes, and starts new ones elsewhere.
+"""Checks link 4: Kubernetes evicts the pods of NotReady nodes, and starts new ones elsewhere.
+
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
 
 A history shows evictions in two ways: as events of single pods, and in the counter
 `evictions_total`. Either may be missing, so the link uses both. The *original* pods are those that
@@ -8,6 +10,7 @@ existed at the first eviction. Their replacements can be evicted too, and are co
 from dataclasses import dataclass
 from typing import Any
 
+from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -59,12 +62,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
         "share": originals.evicted_share,
     }
 
-    # If a fault took nodes away first, the evictions need no link 3 before them.
-    first_event_s = min(evicted_at_s.values(), default=times.end_s)
-    faults = [loss.fault for loss in find_planned_losses(history)]
-    fault_names = {fault.name for fault in faults if fault.opened_s <= first_event_s}
-    if fault_names:
-        evidence["faults"] = sorted(fault_names)
+    # If a fault took nodes away first, it is the cause, and no earlier link needs to have fired.
+    first_eviction_s = min(evicted_at_s.values(), default=times.end_s)
+    if faults := _faults_that_took_nodes(history, until_s=first_eviction_s):
+        evidence["faults"] = faults
 
     steady = SteadyRange(low=0, high=0, n=max(1, len(steady_counts)))
     measurement = Measurement(LINK, steady, float(evictions), evidence)
@@ -76,6 +77,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
     fired_at_s = min([*evicted_at_s.values(), *counted_at_s])
     recovered_at_s = _recovered_at_s(history, times, fired_at_s)
     return measurement.fired(_fired_reason(evictions, originals), fired_at_s, recovered_at_s)
+
+
+def _faults_that_took_nodes(history: History, until_s: float) -> list[str]:
+    faults = [loss.fault for loss in find_planned_losses(history)]
+    return sorted({fault.name for fault in faults if fault.opened_s <= until_s})
 
 
 def eviction_times_s(history: History, times: RunTimes) -> dict[str, float]:
@@ -112,7 +118,6 @@ def _steady_pod_count(history: History, times: RunTimes) -> int:
 
 
 def _counter_increase(history: History, times: RunTimes) -> int:
-    """Return by how much `evictions_total` rose after the steady phase."""
     counter = history.samples("evictions_total")
     later_counts = present_values(samples_after_steady(counter, times))
     if not later_counts:
@@ -146,17 +151,17 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
 
 
 def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
-    """Return the reason without its clause about replacements."""
+    """Return the `_fired_reason` without its clause about replacements."""
     return result.reason.partition(", and then")[0]
 
 
 LINK = Link(
-    number=4,
+    number=EVICTION_LINK,
     title="Pods evicted and moved",
     short="evicted",
     measure="pods evicted since the steady phase",
     unit="pods",
-    causes=(3,),
+    causes=(NODE_LOSS_LINK,),
     sources=("evictions_total",),
     shown_by=("pod",),
     check=check,

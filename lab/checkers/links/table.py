@@ -1,4 +1,4 @@
-"""Collects the links of the cascade in one table.
+"""Collects the *links*, the numbered steps of the cascade, in one table.
 
 The list of links is in `lab.experiments.links`, because an experiment names links and may not
 import the checkers. Each entry there is a module of this package that defines `LINK`.

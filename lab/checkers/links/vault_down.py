@@ -1,11 +1,14 @@
 """Checks link 7: Vault is down.
 
+A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+
 One of Vault's instances is *active*, and the others stand by. Any of three conditions fires the
 link: no instance is active, an instance becomes sealed, or several logins in a row fail. In this
 module, the *silence* is the time since a health check last found an active instance.
 """
 
 from functools import partial
+from http import HTTPStatus
 from itertools import pairwise
 from typing import Any
 
@@ -16,6 +19,7 @@ from lab.checkers.conditions import (
     judge_conditions,
     passed_age_at_s,
 )
+from lab.checkers.links.link_numbers import CONSUL_LINK, GOSSIP_LINK, STARVATION_LINK, VAULT_LINK
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.periods import Period, merge_periods
 from lab.checkers.result import Link, LinkResult
@@ -43,6 +47,7 @@ from lab.history.history import Event, History, Sample
 NO_ACTIVE_INSTANCE_S = 6
 """This silence fires the link. It is longer than a missed sample, and shorter than a failover,
 which waits for Consul's lock delay of 15 s."""
+RECOVERED_SILENCE_S_MAX = NO_ACTIVE_INSTANCE_S * 2 / 3
 SEALED_S_MIN = 2
 """An instance must be sealed for two samples. Only a restart or Vault itself seals it."""
 FAILED_LOGINS_MIN = 3
@@ -98,12 +103,12 @@ def _seconds_without_active_instance(health_checks: Series) -> list[Sample]:
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
     # Vault talks to Consul's servers, and not to the pods' agents. On Raft, it needs neither.
-    causes = () if history.experiment.vault.storage == "raft" else (6,)
+    causes = () if history.experiment.vault.storage == "raft" else (CONSUL_LINK,)
 
     no_active_instance = Condition(
         silence,
         threshold=NO_ACTIVE_INSTANCE_S,
-        recovery_threshold=NO_ACTIVE_INSTANCE_S * 2 / 3,
+        recovery_threshold=RECOVERED_SILENCE_S_MAX,
         description="no instance was active for up to {peak} s",
         summary="no Vault instance was active for up to {peak} s",
         began_at_s=partial(_active_instance_lost_at_s, history.samples("vault_health_code")),
@@ -139,12 +144,14 @@ def _later_seal_states(history: History, times: RunTimes) -> list[Sample]:
 
 
 def _later_login_streaks(history: History, times: RunTimes) -> list[Sample]:
-    """Return the number of consecutive failures at each login after the steady phase."""
     return samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
 
 
 def _active_instance_lost_at_s(health_checks: Series, silence: Sample) -> float:
-    """Return when the active instance first failed a check, or the silence passed its threshold."""
+    """Return when the active instance first failed a check.
+
+    If the silence passed its threshold before that, this earlier time counts.
+    """
     lost_at_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
 
     active = [health for health in health_checks if health.value == ACTIVE_STATUS]
@@ -208,6 +215,7 @@ def _failed_login_periods(history: History, times: RunTimes) -> list[Period]:
         if (streak.value or 0) < FAILED_LOGINS_MIN:
             continue
 
+        # Take the last `FAILED_LOGINS_MIN` logins up to this one, and the moment after them.
         first = max(0, index + 1 - FAILED_LOGINS_MIN)
         for begin_s, end_s in pairwise(moments_s[first : index + 2]):
             if end_s - begin_s <= UNSEEN_S_MAX:  # Nothing is known about a longer gap.
@@ -251,18 +259,19 @@ def _describe_outage(result: LinkResult, _: RunTimes) -> str:
 
 
 def _is_failed_check(health: Event, result: LinkResult) -> bool:
-    return is_unanswered(health, result) or (health["value"] or 0) >= 500
+    status = health["value"] or 0
+    return is_unanswered(health, result) or status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 LINK = Link(
-    number=7,
+    number=VAULT_LINK,
     title="Vault down",
     short="Vault",
     measure="seconds since a Vault instance was last active",
     unit="s",
     # Vault loses its lock if Consul is slow, or marks the member with Vault's session as failed.
-    causes=(2, 5, 6),
-    series="vault_health_code",
+    causes=(STARVATION_LINK, GOSSIP_LINK, CONSUL_LINK),
+    needs_probe_for="vault_health_code",
     sources=("vault_health_code", "vault_login_ms"),
     shown_if={
         "vault_health_code": _is_failed_check,

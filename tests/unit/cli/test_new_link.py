@@ -39,7 +39,7 @@ LINK = Link(
     measure="used share of the fullest disk",
     unit="share",
     causes=(1,),
-    series="disk_used_ratio",
+    needs_probe_for="disk_used_ratio",
     shown_by=("disk_used_ratio",),
     check=check,
 )
