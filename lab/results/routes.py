@@ -26,7 +26,7 @@ from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import render_template
 from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, REPORT_FILE, RunIndex
-from lab.results.table import kind_of, open_pair, open_result
+from lab.results.table import has_live_metrics, kind_of, open_pair, open_result
 
 METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 LOG_CONTENT_TYPE = "text/plain; charset=utf-8"
@@ -42,6 +42,8 @@ LIVE_PAGES_MAX = 4
 
 
 class _PageKey(NamedTuple):
+    """Identifies a live page. Only a replay has a speed."""
+
     run: str
     replay_speed: float | None = None
 
@@ -50,9 +52,16 @@ class _CachedPage(NamedTuple):
     page: LivePage
     replay: Replay | None = None
 
+    def advance(self) -> None:
+        """Bring the page up to date. A page reads its new events only when it is requested."""
+        self.page.answer({})
+
 
 class ReportSite:
-    """Serves the runs in a folder. It is thread-safe, and renders stored reports one at a time.
+    """Serves the runs in a folder.
+
+    `answer` is thread-safe. It holds one lock around all private methods, so these may change the
+    site's state, and stored reports are rendered one at a time.
 
     Args:
         index: lists the runs.
@@ -64,7 +73,9 @@ class ReportSite:
         self._index = index
         self._clock = index.clock
         self._lock = threading.Lock()
-        self._pages: dict[_PageKey, _CachedPage] = {}
+
+        self._pages: dict[_PageKey, _CachedPage] = {}  # The oldest page comes first.
+        # Only `_start_replay` changes the next two: it clears the first, and replaces the second.
         self._pending_replay = replay
         self._replay_for_metrics: tuple[Replay, LiveMetrics] | None = None
 
@@ -92,15 +103,15 @@ class ReportSite:
                 page = render_template("site.html.j2", None, entries=self._index.list_runs())
                 return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
             case ["metrics"]:
-                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metrics()))
+                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._scrape()))
             case ["dashboard.json"]:
                 return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
             case ["runs", name, "replay"]:
-                return self._replay_page(name, _parse_replay_speed(query), is_poll=is_poll)
+                return self._join_replay(name, _parse_replay_speed(query), is_poll=is_poll)
             case ["runs", name, "report.html"] if is_poll or self._index.is_in_progress(name):
-                return self._live_page(name)
+                return self._join_live_run(name)
             case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
                 content = _read_run_file(self._run_folder(name), file)
                 return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], content)
@@ -138,15 +149,15 @@ class ReportSite:
         _, page = result_a.compare(result_b)
         return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
 
-    def _metrics(self) -> Iterator[Metric]:
-        """Return the metrics of the active run, or else of the replay that began last."""
-        active = self._index.live_metrics()
-        if active and not active.ended:
-            return active.metric_families()
+    def _scrape(self) -> Iterator[Metric]:
+        """Update and return the metrics of the run that is writing, or else of the last replay."""
+        live = self._index.update_live_metrics()
+        if live and not live.ended:
+            return live.metric_families()
 
         if self._pending_replay:
             name, speed = self._pending_replay
-            self._replay_page(name, speed, is_poll=True)
+            self._start_replay(name, speed)
 
         if self._replay_for_metrics:
             replay, metrics = self._replay_for_metrics
@@ -156,8 +167,8 @@ class ReportSite:
                 return metrics.metric_families()
         return no_active_run_metrics()
 
-    def _live_page(self, name: str) -> LivePage:
-        """Return the page of a run in progress. It turns into the report once the run is over."""
+    def _join_live_run(self, name: str) -> LivePage:
+        """Return the page that all viewers of a run share, and create it for the first viewer."""
         if cached := self._pages.get(_PageKey(name)):
             return cached.page
 
@@ -172,20 +183,22 @@ class ReportSite:
         self._cache_page(_PageKey(name), _CachedPage(page))
         return page
 
-    def _replay_page(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
-        """Return the replay that viewers at this speed share. A reload restarts it once it ends."""
-        cached = self._pages.get(_PageKey(name, speed))
-        if cached and cached.replay:
-            if is_poll:
-                return cached.page
+    def _join_replay(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
+        """Return the replay that all viewers at this speed share, and start it if necessary."""
+        key = _PageKey(name, speed)
+        cached = self._pages.get(key)
 
-            # A replay advances only when it is asked, so it may be over without knowing it.
-            cached.page.answer({})
-            if not cached.replay.finished:
-                return cached.page
-        return self._start_replay(name, speed)
+        if cached is None:
+            self._start_replay(name, speed)
+        elif not is_poll:
+            # Loading the page restarts a replay that is over, whereas a poll gets its end.
+            cached.advance()
+            if cached.replay and cached.replay.finished:
+                self._start_replay(name, speed)
+        return self._pages[key].page
 
-    def _start_replay(self, name: str, speed: float) -> LivePage:
+    def _start_replay(self, name: str, speed: float) -> None:
+        """Cache the page of a new replay, and make `/metrics` follow that replay."""
         folder = self._run_folder(name)
         replay = Replay(History.read(folder / HISTORY_FILE).events, self._clock, speed)
         render = kind_of(folder).render_live
@@ -198,15 +211,14 @@ class ReportSite:
         self._cache_page(_PageKey(name, speed), _CachedPage(page, replay))
 
         self._pending_replay = None
-        if render:  # A result with its own renderer is not an experiment's run, and has no metrics.
-            self._replay_for_metrics = None
-        else:
+        if has_live_metrics(folder):
+            # The page and the metrics each need every event, so they cannot share a reader.
             self._replay_for_metrics = (replay.second_reader(), LiveMetrics(display_name(name)))
-        return page
+        else:
+            self._replay_for_metrics = None
 
     def _cache_page(self, key: _PageKey, cached: _CachedPage) -> None:
-        # The dictionary stays in order of age, so a replaced page must move to its end.
-        self._pages.pop(key, None)
+        self._pages.pop(key, None)  # A replaced page must move to the end.
         self._pages[key] = cached
         if len(self._pages) > LIVE_PAGES_MAX:
             oldest_key = next(iter(self._pages))

@@ -1,7 +1,11 @@
-"""Lists the stored results in a folder for `lab serve`, and follows the run that is active.
+"""Lists the stored results in a folder for `lab serve`, and follows the newest run's metrics.
 
 Here a *run* is any kind of stored result. Runs may start, end or be deleted while the site is up,
 so the folder is read again for each request.
+
+A run is *active* if it has just written to its history. The metrics follow the active run that
+wrote last. The pages need more than that: they show a run as *in progress* until it has a report,
+even through a long silence, provided that it still holds the lab's lock.
 """
 
 import os
@@ -70,13 +74,12 @@ class _FollowedRun:
 
 
 class RunIndex:
-    """Finds the runs in a folder. All methods except `live_metrics` are thread-safe.
+    """Finds the runs in a folder. All methods except `update_live_metrics` are thread-safe.
 
     Args:
         folder: the folder that has a subfolder for each run.
         clock: tells how old a history is.
-        locked_runs: returns the folders of the runs that hold the lab's lock. Such a run is in
-            progress even while it writes nothing.
+        locked_runs: returns the folders of the runs that hold the lab's lock, by default none.
     """
 
     def __init__(
@@ -98,19 +101,18 @@ class RunIndex:
         return next((folder for folder in self._run_folders() if folder.name == name), None)
 
     def is_in_progress(self, name: str) -> bool:
-        """Return whether a run is still being written, and has no report yet."""
+        """Return whether a run has no report yet, and is active or holds the lab's lock."""
         folder = self._folder / name
         try:
             if (folder / REPORT_FILE).exists():
                 return False
-            age_s = self.clock.utc().timestamp() - (folder / HISTORY_FILE).stat().st_mtime
-            return age_s <= ACTIVE_HISTORY_AGE_S_MAX or folder.absolute() in self._locked_runs()
-        except (OSError, ValueError):
+            return self._is_active(folder) or folder.absolute() in self._locked_runs()
+        except (OSError, ValueError):  # The name comes from a URL, and may not be a valid path.
             return False
 
-    def live_metrics(self) -> LiveMetrics | None:
-        """Update the metrics of the active run with its new events. Return None without one."""
-        name = self._active_run_name()
+    def update_live_metrics(self) -> LiveMetrics | None:
+        """Read the new events of the active run, and return its metrics, if any run is active."""
+        name = self._last_active_run_name()
         if name is None:
             self._followed = None
             return None
@@ -133,19 +135,21 @@ class RunIndex:
             folders.update(subfolders_with_file(main_file, self._folder))
         return sorted(folders)
 
-    def _active_run_name(self) -> str | None:
-        """Return the name of the active run that wrote last, if any run is active."""
-        now_s = self.clock.utc().timestamp()
+    def _is_active(self, folder: Path) -> bool:
+        age_s = self.clock.utc().timestamp() - _last_write_s(folder)
+        return age_s <= ACTIVE_HISTORY_AGE_S_MAX
 
+    def _last_active_run_name(self) -> str | None:
         active_runs = []
         for folder in self._run_folders():
             # This skips unreadable runs, and compressed ones, which are complete.
             with suppress(OSError, LabError):
-                written_s = (folder / HISTORY_FILE).stat().st_mtime
-                if now_s - written_s <= ACTIVE_HISTORY_AGE_S_MAX and read_header(folder):
-                    active_runs.append((written_s, folder.name))
+                if self._is_active(folder) and read_header(folder):
+                    active_runs.append((_last_write_s(folder), folder.name))
+        if not active_runs:
+            return None
 
-        _, name = max(active_runs, default=(0.0, None))
+        _, name = max(active_runs)
         return name
 
     def _describe_run(self, folder: Path) -> ListedRun:
@@ -156,4 +160,11 @@ class RunIndex:
         except (LabError, OSError) as error:
             problem = error.cause if isinstance(error, LabError) else str(error)
             return ListedRun(folder.name, problem=problem)
+
+        # A run that has an outcome is over, even if its report is still to come.
         return ListedRun(folder.name, listing, in_progress and not listing.outcome, files)
+
+
+def _last_write_s(folder: Path) -> float:
+    """Return the Unix time of the last change to a run's history, or raise `OSError`."""
+    return (folder / HISTORY_FILE).stat().st_mtime

@@ -1,8 +1,8 @@
 """Lists the kinds of stored result, and opens a folder as the kind that it holds.
 
-A result is the run of an experiment, a shipper test, or a shipper fix. Commands such as `lab judge`
-and `lab report` open all of them through this module, and never ask for the kind. To add a kind,
-write a subclass of `StoredResult` and add it to `KINDS`.
+A result is the run of an experiment, the test of a log shipper, or a tested fix for a shipper.
+Commands such as `lab judge` and `lab report` open all of them through this module, and never ask
+for the kind. To add a kind, write a subclass of `StoredResult` and add it to `KINDS`.
 """
 
 from pathlib import Path
@@ -23,6 +23,12 @@ def kind_of(folder: Path) -> type[StoredResult]:
     return next(kind for kind in KINDS if kind.is_in(folder))
 
 
+def has_live_metrics(folder: Path) -> bool:
+    """Return whether the result's history can be exported as Prometheus metrics."""
+    # The metrics know only an experiment's events. A kind with other events has its own renderer.
+    return kind_of(folder).render_live is None
+
+
 def open_result(folder: Path) -> StoredResult:
     """Read and judge the result in a folder, without writing any file.
 
@@ -33,7 +39,7 @@ def open_result(folder: Path) -> StoredResult:
 
 
 def require_run(folder: Path) -> None:
-    """Raise `Refused` unless the result is an experiment's run, the only kind that has links."""
+    """Raise `Refused` unless the result is an experiment's run, and not a shipper test or fix."""
     kind = kind_of(folder)
     if kind is not JudgedRun:
         what = f"read {folder} as the run of an experiment"
