@@ -13,7 +13,7 @@ from typing import Any
 from lab.logs.formats.text import NESTING_MAX, Text, TextFile
 
 COMPUTED = "${computed}"
-"""This stands for a value that Alloy computes."""
+"""This stands for a value that is not a literal, and that only Alloy can compute."""
 _TOKEN = re.compile(r'(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|`[^`]*`|[\w.]+|\n|\S')
 
 
@@ -28,7 +28,7 @@ class Block:
 
     def value(self, name: str) -> Any:
         """Return an attribute as a text or a list of texts, or else `COMPUTED`."""
-        return _literal(self.attributes.get(name, []))
+        return _literal_or_computed(self.attributes.get(name, []))
 
     def values_of_children(self, kind: str) -> list[dict[str, Any]]:
         """Return the attributes of each block of this kind within this block."""
@@ -42,7 +42,7 @@ def parse_into(root: Block, file: TextFile) -> None:
     """Add the blocks of a file to `root`."""
     stack = [root]
     statement: list[Text] = []
-    depth = 0  # This many brackets are open within the statement.
+    open_brackets = 0
     for word in _tokens(file):
         is_attribute = statement[1:2] == ["="]
         is_header = bool(statement) and not is_attribute
@@ -53,7 +53,7 @@ def parse_into(root: Block, file: TextFile) -> None:
             stack[-1].children.append(block)
             stack.append(block)
             statement = []
-        elif word in ("\n", "}") and not depth:
+        elif word in ("\n", "}") and not open_brackets:
             if is_attribute:
                 stack[-1].attributes[statement[0]] = statement[2:]
             if word == "}" and len(stack) > 1:
@@ -61,7 +61,7 @@ def parse_into(root: Block, file: TextFile) -> None:
             statement = []
         elif word != "\n":
             statement.append(word)
-            depth = _depth_after(word, depth)
+            open_brackets = _depth_after(word, open_brackets)
 
 
 def _tokens(file: TextFile) -> Iterator[Text]:
@@ -81,7 +81,7 @@ def _depth_after(word: str, depth: int) -> int:
     return depth
 
 
-def _literal(tokens: Sequence[Text]) -> Any:
+def _literal_or_computed(tokens: Sequence[Text]) -> Any:
     items = [word for word in tokens if word not in ("[", ",", "]")]
     if not all(len(item) > 1 and item[0] in '"`' for item in items):
         return COMPUTED

@@ -3,7 +3,7 @@
 A config is YAML in which a key with dots, such as `output.kafka`, stands for nested keys. All files
 and the `-E KEY=VALUE` options are merged into one tree. Inputs can be in that tree, in external
 files, or in *autodiscover*, which starts an input for each container: either from a template, or
-from the *hints* in the pod's annotations.
+from the *hints* in the pod's annotations. The fallback values below are Filebeat's defaults.
 """
 
 import re
@@ -57,7 +57,7 @@ _KEY_DOTS_MAX = 5
 
 
 class _Input(NamedTuple):
-    """Holds an input, and the namespace to which autodiscover confines it, if any."""
+    """Holds an input and the namespace to which autodiscover confines it, or "" for all."""
 
     setting: Setting
     namespace: str = ""
@@ -68,7 +68,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     tree = section(root.plain())
     _read_outputs(reader, tree)
 
-    inputs = list(filter(_is_running, _find_inputs(reader, root["filebeat"])))
+    inputs = list(filter(_is_enabled_input, _find_inputs(reader, root["filebeat"])))
     root.below(INPUTS).children = dict(enumerate(setting for setting, _ in inputs))
     for setting, namespace in inputs:
         _read_input(reader, section(setting.plain()), namespace)
@@ -118,7 +118,7 @@ def _read_state_folders(reader: Reader, tree: dict[str, Any]) -> None:
             reader.record_state(folder=path)
 
 
-def _is_running(candidate: _Input) -> bool:
+def _is_enabled_input(candidate: _Input) -> bool:
     setting = candidate.setting
     return bool(setting.children) and setting["enabled"].flag(default=True)
 
@@ -154,11 +154,11 @@ def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
     hints = provider["hints"]
     if hints["enabled"].flag():
         if hints["default_config"]["enabled"].flag(default=True):
-            yield _hints_input(hints)
+            yield _input_for_hints(hints)
             return
         if not templates:
             # A pod's annotation turns this input on, even if it is off by default.
-            yield _hints_input(hints)
+            yield _input_for_hints(hints)
             place = where(hints["default_config"].plain())
             reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
 
@@ -169,7 +169,7 @@ def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
         )
 
 
-def _hints_input(hints: Setting) -> Setting:
+def _input_for_hints(hints: Setting) -> Setting:
     """Return the config's input for hints, completed by Filebeat's defaults."""
     configured = hints["default_config"]
     built_in = Setting(configured.syntax, configured.file, is_written=False)

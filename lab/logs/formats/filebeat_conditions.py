@@ -11,6 +11,8 @@ from typing import Any
 from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
 from lab.logs.formats.text import listed, section, sections, strings
 
+_ANY_VALUE = ""  # The empty pattern is found in every text.
+
 
 def condition_test(condition: Any) -> PodTest:
     """Return the test that a condition is true. With several operators, all must be true."""
@@ -22,12 +24,12 @@ def condition_test(condition: Any) -> PodTest:
         elif operator == "not":
             tests.append(condition_test(operand).negated())
         elif operator == "has_fields":
-            tests += [field_matches(path, "") for path in strings(operand)]
+            tests += [field_matches(path, _ANY_VALUE) for path in strings(operand)]
         elif operator in ("equals", "contains", "regexp"):
             for path, value in _leaves(operand):
                 tests.append(field_matches(path, _as_pattern(operator, value)))
         else:
-            tests.append(PodTest())
+            tests.append(PodTest())  # The result is unknown.
     return all_of(tests) if tests else PodTest()
 
 

@@ -41,6 +41,7 @@ _HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
     "opentelemetry": ("otlp-http", 80),
 }
 """This has the protocol and the default port of each output."""
+_DOUBLINGS_MAX = 32  # This keeps a huge limit on retries from overflowing the pause.
 _TOKEN_SCHEMES = {"bearer_token": "Bearer", "splunk_token": "Splunk", "http_api_key": "ApiKey"}
 _DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
 _FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
@@ -58,12 +59,11 @@ class _Section(NamedTuple):
     setting: Setting
 
 
-_PlainSections = Sequence[tuple[str, dict[str, Any]]]
-"""These are the kind and the plain settings of each section."""
+_PlainSections = Sequence[tuple[str, dict[str, Any]]]  # Each has a kind and its settings.
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
-    """Return a tree with the merged `service`, and all `inputs`, `filters` and `outputs`."""
+    """Fill the reader's settings, and return a tree of the service and all plugins."""
     folder = posixpath.dirname(paths[-1])
     root = Setting(Syntax(reader, lambda key: [snake_case(key)]), paths[-1])
     all_sections = _merge_sections(root, list(_load_sections(root.syntax, paths[-1], folder)))
@@ -82,10 +82,10 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     for kind, settings in all_sections:
         if kind == "filter":
             _read_filter(reader, settings, folder)
-        _open_named_files(reader, settings, folder)
+        _check_named_files(reader, settings, folder)
     reader.settings.lines_by_route = _lines_by_route(reader, all_sections)
     for parsers in reader.options("-R", "--parser"):
-        _check_parsers(reader.open(parsers, parsed=False))
+        _check_parser_files(reader.open(parsers, parsed=False))
 
     reader.record_flush_delay(reader.seconds(service.get("flush"), 1.0))
     reader.record_state(folder=service.get("storage.path"))
@@ -174,16 +174,15 @@ def _add_setting(parent: Setting, key: str, text: Text) -> None:
     setting.load(value, parent.file, (*parent.path, key))
 
 
-def _open_named_files(reader: Reader, settings: dict[str, Any], folder: str) -> None:
-    """Check that the files exist which a section names."""
+def _check_named_files(reader: Reader, settings: dict[str, Any], folder: str) -> None:
     for key in _FILE_KEYS:
         for name in listed(settings.get(key)):
             files = reader.open(name, folder, parsed=False)
             if key == "parsers_file":
-                _check_parsers(files)
+                _check_parser_files(files)
 
 
-def _check_parsers(files: Sequence[TextFile]) -> None:
+def _check_parser_files(files: Sequence[TextFile]) -> None:
     for file in files:
         if not file.path.endswith(_YAML_SUFFIXES):
             check_indentation(file)
@@ -251,7 +250,7 @@ def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodTest:
 
 
 def _lines_by_route(reader: Reader, all_sections: _PlainSections) -> dict[str, list[str]]:
-    """Return the tags that each route can get, or nothing if a line can have several tags."""
+    """Return the tags that each route can get. An empty result means that any can get any line."""
     tails = []
     raw_rules = []
     for _, settings in all_sections:
@@ -263,9 +262,9 @@ def _lines_by_route(reader: Reader, all_sections: _PlainSections) -> dict[str, l
     rewrite_rules = [reader.value(rule) for rule in raw_rules]
 
     # The last word of a rule says whether the line also keeps its old tag.
-    last_words = ("".join(rule.split()[-1:]) for rule in rewrite_rules)
+    keep_flags = ("".join(rule.split()[-1:]) for rule in rewrite_rules)
     distinct_files = {(str(tail.get("path")), str(tail.get("exclude_path"))) for tail in tails}
-    if len(distinct_files) < len(tails) or any(map(reader.flag, last_words)):
+    if len(distinct_files) < len(tails) or any(map(reader.flag, keep_flags)):
         return {}
 
     if rewrite_rules:
@@ -308,7 +307,7 @@ def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, An
         return cap_s
 
     retries = reader.number(output.get("retry_limit"), 1.0)
-    return min(cap_s, base_s * math.pow(2, min(retries, 32)))
+    return min(cap_s, base_s * math.pow(2, min(retries, _DOUBLINGS_MAX)))
 
 
 def _http_output(

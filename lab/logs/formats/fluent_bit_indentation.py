@@ -1,8 +1,7 @@
 """Checks the indentation of Fluent Bit's classic format, as its own parser does.
 
 The first indented line of a file sets the indentation, which all later lines must repeat or
-double. The rules are those of `read_config` and check_indent in
-src/config_format/flb_cf_fluentbit.c.
+double. The rules are those of src/config_format/flb_cf_fluentbit.c in Fluent Bit's source.
 """
 
 from lab.core.formatting import pluralize
@@ -17,7 +16,7 @@ def check_indentation(file: TextFile) -> None:
             in place of the space after its key.
     """
     expected = ""
-    first_number = 0
+    first_line = 0
     for number, raw_line in enumerate(file.text.split("\n"), 1):
         # Indented comments and lines with only spaces count like settings.
         line = raw_line.removesuffix("\r")
@@ -26,24 +25,24 @@ def check_indentation(file: TextFile) -> None:
         if not indent:
             continue
 
-        _check_content(content, file.at(number))
+        _require_space_after_key(content, file.at(number))
         if not expected:
             expected = indent
-            first_number = number
+            first_line = number
 
         # Twice the indentation is meant for the settings of a group, but is accepted anywhere.
         is_doubled = indent.startswith(expected) and len(indent) == 2 * len(expected)
         if indent != expected and not is_doubled:
             raise mistake(
                 file.at(number),
-                f"this line is indented with {_describe(indent)}, and line {first_number} with "
+                f"this line is indented with {_describe(indent)}, and line {first_line} with "
                 f"{_describe(expected)}, so Fluent Bit does not start",
                 "indent all lines of the file alike, including comments and blank lines; "
                 "in a chart's values, use the same indentation as its defaults",
             )
 
 
-def _check_content(content: str, place: str) -> None:
+def _require_space_after_key(content: str, place: str) -> None:
     """Refuse an indented line in which Fluent Bit finds no space between a key and a value."""
     if " " in content or content.startswith("#"):
         return

@@ -2,7 +2,7 @@
 
 A config is a tree of *directives* (see `fluentd_syntax.py`). Each `<source>` is an input, each
 `<match>` or `<store>` an output, and the setting `@type` names the plugin. The stores of one `copy`
-output get the same lines, so the place of that output serves as their route.
+output get the same lines, so they share a *route*, which is that output's file and line.
 """
 
 import json
@@ -87,7 +87,6 @@ def _read_filter(reader: Reader, plugin: Text, directive: Directive) -> None:
 
 
 def _grep_keeps(grep: Directive) -> PodTest:
-    """Return the test for the pods that a grep filter keeps."""
     tests = []
     for part in grep.children:
         rules = part.children if part.name in ("and", "or") else [part]
@@ -109,7 +108,7 @@ def _rule_matches(rule: Directive) -> PodTest:
 
 
 def _lines_by_route(directives: Sequence[Directive]) -> dict[str, list[str]]:
-    """Return the lines of each route, or nothing if any route can get any line.
+    """Return `Settings.lines_by_route`. An empty result means that any route can get any line.
 
     Only the first `<match>` gets a line, unless the config reads it twice or sends a copy on.
     """
@@ -119,6 +118,7 @@ def _lines_by_route(directives: Sequence[Directive]) -> dict[str, list[str]]:
         return {}
 
     routes = [directive.name.where for directive in directives if directive.plugin == "copy"]
+    # Outputs outside of a copy have the route "", and share their lines with no other output.
     return {"": [], **{route: [route] for route in routes}}
 
 
@@ -172,7 +172,7 @@ def _read_buffer(reader: Reader, output: Directive) -> None:
         _record_buffer_path(reader, path)
 
     chunk_keys = re.split(r"[\s,]+", buffer.argument)
-    reader.record_flush_delay(_flush_s(reader, options, chunks_by_time="time" in chunk_keys))
+    reader.record_flush_delay(_flush_delay_s(reader, options, chunks_by_time="time" in chunk_keys))
 
     if options.get("retry_type") == "periodic":
         reader.record_retry_pause(reader.seconds(options.get("retry_wait"), 1.0))
@@ -181,8 +181,7 @@ def _read_buffer(reader: Reader, output: Directive) -> None:
         reader.record_retry_pause(reader.seconds(longest_pause, math.inf))
 
 
-def _flush_s(reader: Reader, options: dict[str, Any], *, chunks_by_time: bool) -> float:
-    """Return how long a buffer holds a line."""
+def _flush_delay_s(reader: Reader, options: dict[str, Any], *, chunks_by_time: bool) -> float:
     mode = reader.value(options.get("flush_mode"), "tuning", "default")
     if mode == "immediate":
         return 0.0
@@ -265,7 +264,7 @@ def _read_kafka_output(reader: Reader, plugin: Text, directive: Directive, route
     output = kafka.KafkaOutput(
         place=plugin,
         brokers=settings.get("brokers") or Text("localhost:9092", plugin.where),
-        topics=_topics(reader, directive),
+        topics=_possible_topics(reader, directive),
         user=settings.get("username"),
         password=settings.get("password"),
         route=route,
@@ -277,7 +276,7 @@ def _read_kafka_output(reader: Reader, plugin: Text, directive: Directive, route
     kafka.add_output(reader, output)
 
 
-def _topics(reader: Reader, output: Directive) -> list[Text]:
+def _possible_topics(reader: Reader, output: Directive) -> list[Text]:
     """Return the topic that an output names, and `*` if a line can bring its own."""
     settings = output.settings
     raw_topic = settings.get("topic") or settings.get("default_topic")

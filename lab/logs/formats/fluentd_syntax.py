@@ -62,7 +62,7 @@ def _parse_file(reader: Reader, file: TextFile, parent: Directive) -> None:
     lines = file.lines()
     for line in lines:
         if tag := _TAG.fullmatch(line):
-            _apply_tag(stack, tag, line)
+            _open_or_close_directive(stack, tag, line)
             continue
 
         key, rest = split_first_word(line)
@@ -77,7 +77,7 @@ def _parse_file(reader: Reader, file: TextFile, parent: Directive) -> None:
         raise mistake(name, f"<{name}> is not closed", f"add </{name}>")
 
 
-def _apply_tag(stack: list[Directive], tag: re.Match[str], line: Text) -> None:
+def _open_or_close_directive(stack: list[Directive], tag: re.Match[str], line: Text) -> None:
     is_closing, name, argument = tag.groups()
     if not is_closing and len(stack) < NESTING_MAX:
         directive = Directive(Text(name, line.where), argument.strip())
@@ -102,7 +102,7 @@ def _include(reader: Reader, name: Text, folder: str, parent: Directive) -> None
 
 
 def _parse_value(start: Text, next_lines: Iterator[Text]) -> Text:
-    """Return a value without its quotes or comment."""
+    """Return a value without its quotes or comment. A longer value consumes `next_lines`."""
     if quoted := _QUOTED.match(start):
         content = quoted["double"] or quoted["single"] or ""
         return Text(re.sub(r"\\([\\\"'])", r"\1", content), start.where)

@@ -17,7 +17,7 @@ class Format:
     """Describes one program and its config format.
 
     Args:
-        name: the key in `FORMATS`, which is also the name of the program's stock shipper.
+        name: the key in `FORMATS`, and the name of the lab's built-in (stock) shipper, if any.
         title: the program's name in sentences.
         program_pattern: matches the name of the program's image or command.
         config_pattern: matches text that only this program's configs have.
@@ -26,7 +26,7 @@ class Format:
         config_options: the options that name a config file.
         default_config: the path of the config file if no option names one.
         read: reads the config files at the given paths into the reader's settings. It returns
-            their merged tree if the lab can edit this format.
+            their merged tree, or None if the lab cannot edit this format.
         output_example: the shortest description of an output, for messages.
         image: the image for a config file that comes alone, if there is no stock shipper.
         arguments: the arguments for that image.

@@ -19,8 +19,7 @@ from lab.logs.formats.text import Text, list_entries, listed, mistake, sections,
 from lab.logs.formats.tls import TlsSettings, tls_files
 from lab.logs.formats.urls import Url, parse_url
 
-Header = tuple[str, Any]
-"""This is a header's name and value."""
+Header = tuple[str, Any]  # These are the name and the value.
 
 SERVED = (
     "Kafka, the bulk API of Elasticsearch and OpenSearch, OTLP, Loki's push API, Splunk HEC, "
@@ -32,7 +31,7 @@ _LOGIN_HEADER = re.compile(
 _COMPUTED = re.compile(r"^\*$|[ :]\*$|^\*:|[#%$]\{|\{\{")
 """This matches a value that is complete only at run time: a pod's field, code or a template."""
 _PLACEHOLDER_LENGTH_MAX = 3
-"""A password of this length is a placeholder, and hiding it would garble all output."""
+"""A password up to this length is a placeholder, and hiding it would garble all output."""
 _ADDRESS_KEYS = (
     "host",
     "hosts",
@@ -59,7 +58,7 @@ class HttpOutput:
         port: the port of a URL without one. The default is that of the scheme.
         tls: whether a URL without a scheme uses TLS. For gRPC this also overrides the scheme http.
         token: a scheme such as Bearer, and the setting that follows it in the header Authorization.
-        route: as in `Output`.
+        route: a key that is equal for outputs that get the same lines, or "" if unknown.
     """
 
     kind: OutputKind | None
@@ -100,7 +99,7 @@ def add_http_output(
         advice = "test it with `lab shipper test`, which has other destinations"
     else:
         try:
-            _refuse_chain(reader, name, host.partition(":")[0])
+            _refuse_aggregator(reader, name, host.partition(":")[0])
             if output := read():
                 _add_served_output(reader, name, output)
                 return True
@@ -132,7 +131,7 @@ def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
     if not urls:
         raise mistake(place, "it names no server", "add the server's address")
     for url in urls:
-        _refuse_chain(reader, place, url.host)
+        _refuse_aggregator(reader, place, url.host)
 
     has_tls = any(_uses_tls(output, url) for url in urls)
     files = tls_files(reader, output.tls_files, output.tls_texts) if has_tls else []
@@ -168,8 +167,8 @@ def _uses_tls(output: HttpOutput, url: Url) -> bool:
     return url.tls
 
 
-def _refuse_chain(reader: Reader, place: Text, host: str) -> None:
-    """Refuse an output that leads to another shipper of the same input."""
+def _refuse_aggregator(reader: Reader, place: Text, host: str) -> None:
+    """Refuse an output that leads to another shipper in the user's chart or manifests."""
     if aggregator := reader.surroundings.shipper_at(host):
         advice = (
             "the lab tests no chains; without the aggregator and its Service it tests the first "
@@ -181,8 +180,8 @@ def _refuse_chain(reader: Reader, place: Text, host: str) -> None:
 def _read_login(reader: Reader, output: HttpOutput, url: Url) -> Header | None:
     """Record an output's secrets, and return the header that the lab's server must demand.
 
-    The server demands none if the value is known only at run time, or if the output has several
-    logins, among which the program decides.
+    None means that the server demands no login: the output has none, has one that is known only at
+    run time, or has several, among which the program decides.
     """
     headers = _token_headers(reader, output)
     record_secrets(reader, *(value.rpartition(" ")[2] for _, value in headers))

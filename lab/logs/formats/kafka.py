@@ -18,8 +18,7 @@ from lab.logs.formats.text import Text, mistake, where
 from lab.logs.formats.tls import TlsSettings, tls_files
 
 DEFAULT_PORT = 9092
-LIBRDKAFKA_TIMEOUT_S = 300.0
-"""This is the default of librdkafka's message.timeout.ms."""
+LIBRDKAFKA_TIMEOUT_S = 300.0  # This is the default of message.timeout.ms.
 MECHANISMS = ("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")
 
 _PROTOCOLS: Mapping[tuple[bool, bool], SecurityProtocol] = {
@@ -28,9 +27,8 @@ _PROTOCOLS: Mapping[tuple[bool, bool], SecurityProtocol] = {
     (True, False): "SASL_PLAINTEXT",
     (True, True): "SASL_SSL",
 }
-"""This maps the use of SASL and of TLS to Kafka's name for the combination."""
-_UNSUPPORTED_LOGINS = {"AWS": "MSK IAM", "GSSAPI": "Kerberos", "OAUTH": "OAuth"}
-"""This names the logins by the start of their SASL mechanism."""
+"""This maps the pair (uses SASL, uses TLS) to Kafka's name for the combination."""
+_UNSUPPORTED_LOGINS_BY_PREFIX = {"AWS": "MSK IAM", "GSSAPI": "Kerberos", "OAUTH": "OAuth"}
 _UNSAFE_ACKS = {"0": "no broker", "1": "only the partition's leader"}
 """This says what a producer waits for with these values of acks."""
 _TLS_OPTION_PREFIXES: Mapping[str, TlsRole] = {
@@ -49,8 +47,9 @@ class KafkaOutput:
 
     Args:
         place: a value that knows the output's file and line.
+        topics: empty for an output that sends no logs, of which only the brokers matter.
         mechanism: the SASL mechanism, or None without SASL.
-        route: as in `Output`.
+        route: a key that is equal for outputs that get the same lines, or "" if unknown.
         acks: the setting named `acks_key`, or None if the client waits for all replicas by default.
         line_age_s_max: the time after which the output gives a line up, or 0 if it never does.
     """
@@ -101,7 +100,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
 def _read_login(reader: Reader, output: KafkaOutput) -> Login:
     mechanism = reader.value(output.mechanism, "mechanism").upper()
     place = output.mechanism if where(output.mechanism) else output.place
-    for prefix, title in _UNSUPPORTED_LOGINS.items():
+    for prefix, title in _UNSUPPORTED_LOGINS_BY_PREFIX.items():
         if mechanism.startswith(prefix):
             raise unsupported_login(place, title)
     if mechanism not in MECHANISMS:

@@ -3,7 +3,8 @@
 A config defines *components* in groups such as `receivers` and `exporters`. A component's name is
 its type with an optional suffix, as in `kafka/logs`. A component runs only if a pipeline under
 `service.pipelines` lists it, so the lab reads the components of the pipelines for logs. An
-exporter's route has the positions of the logs pipelines that use it, such as "0,2".
+exporter's *route* has the positions of the logs pipelines that use it, such as "0,2", so exporters
+with the same route get the same lines.
 """
 
 import re
@@ -44,17 +45,17 @@ _HTTP_EXPORTERS: dict[str, OutputKind] = {
     "splunk_hec": "splunk",
     "loki": "loki",
 }
-_CLOUD_LOGINS = {
+_CLOUD_LOGINS_BY_PREFIX = {
     "sigv4": "AWS SigV4",
     "oauth2": "OAuth",
     "google": "a Google account",
     "azure": "an Azure identity",
 }
-"""This names the logins by the start of their extension's type."""
 _DROPPING_PROCESSORS = ("filter", "probabilistic_sampler", "logdedup", "log_dedup")
 _SHARING_CONNECTORS = ("failover", "roundrobin", "round_robin")
 _TLS_FILE_KEYS = ("ca_file", "cert_file", "key_file")
 _TLS_TEXT_KEYS = ("ca_pem", "cert_pem", "key_pem")
+_DOUBLINGS_MAX = 32  # This keeps a huge limit on retries from overflowing the pause.
 _INCLUDE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
 
 _Pipelines = Sequence[dict[str, Any]]
@@ -160,11 +161,11 @@ def _read_processor(reader: Reader, processor: _Component) -> None:
 
 
 def _filter_keeps(conditions: Any, settings: dict[str, Any]) -> PodTest | None:
-    """Return the test for the pods that a filter keeps. Any true condition drops a line."""
+    """Return the test for the pods that a filter keeps, or None if no condition tells that."""
     tests = [expression_test(condition) for condition in strings(conditions)]
     if not tests or "drop_ratio" in settings:
         return None
-    return any_of(tests).negated()
+    return any_of(tests).negated()  # Any true condition drops a line.
 
 
 def _read_service(reader: Reader, tree: dict[str, Any]) -> None:
@@ -213,7 +214,7 @@ def _read_logs_exporter(
         if name in listed(pipeline.get("exporters"))
     }
     route = ",".join(users)
-    reader.settings.lines_by_route[route] = _lines_of(reader, tree, list(users.values()))
+    reader.settings.lines_by_route[route] = _line_patterns(reader, tree, list(users.values()))
 
     if kind == "kafka":
         _read_kafka_exporter(reader, exporter, route=route)
@@ -224,8 +225,8 @@ def _read_logs_exporter(
         http.add_http_output(reader, name, client.settings, read)
 
 
-def _lines_of(reader: Reader, tree: dict[str, Any], pipelines: _Pipelines) -> list[str]:
-    """Return the lines of the files that these pipelines can get. A connector can bring any."""
+def _line_patterns(reader: Reader, tree: dict[str, Any], pipelines: _Pipelines) -> list[str]:
+    """Return patterns for the lines that these pipelines can get. "*" stands for any line."""
     names = list(strings([pipeline.get("receivers") for pipeline in pipelines]))
     connectors = section(tree, "connectors")
     if any(name in connectors or name.startswith("receiver_creator") for name in names):
@@ -297,15 +298,14 @@ def _retry_pause_s(reader: Reader, settings: dict[str, Any]) -> float:
 
 def _elasticsearch_retry_pause_s(reader: Reader, retry: dict[str, Any]) -> float:
     retries = reader.number(retry.get("max_retries") or retry.get("max_requests"), 2.0)
-    last_pause_s = reader.seconds(retry.get("initial_interval"), 0.1) * 2 ** min(retries, 32)
-    return min(last_pause_s, reader.seconds(retry.get("max_interval"), 60.0))
+    pause_s = reader.seconds(retry.get("initial_interval"), 0.1) * 2 ** min(retries, _DOUBLINGS_MAX)
+    return min(pause_s, reader.seconds(retry.get("max_interval"), 60.0))
 
 
 def _apply_authenticator(
     reader: Reader, output: http.HttpOutput, name: Text, settings: dict[str, Any]
 ) -> None:
-    """Give an output the login of the extension with this name and these settings."""
-    for prefix, title in _CLOUD_LOGINS.items():
+    for prefix, title in _CLOUD_LOGINS_BY_PREFIX.items():
         if name.startswith(prefix):
             raise http.unsupported_login(name, title)
 

@@ -1,7 +1,6 @@
-"""Warns of components that the Collector's official images no longer have.
+"""Warns of components that the official images of the OpenTelemetry Collector no longer have.
 
-Such a config is not refused, because a team can build an image of the same name with any
-components.
+This is only a warning, because a team can build an image of the same name with any components.
 """
 
 import re
@@ -49,7 +48,7 @@ _REMOVED_IN = {
 """This has the first release without each component. The source is the file
 distributions/otelcol-contrib/manifest.yaml of opentelemetry-collector-releases, up to 0.159.0."""
 
-_NEWEST_IMAGE = re.compile(r"(?:.*/)?opentelemetry-collector(?:-contrib|-k8s)?(?::latest)?")
+_LATEST_IMAGE = re.compile(r"(?:.*/)?opentelemetry-collector(?:-contrib|-k8s)?(?::latest)?")
 
 
 def removed_component_warnings(config: dict[str, Any], image: str) -> Iterator[str]:
@@ -67,17 +66,15 @@ def removed_component_warnings(config: dict[str, Any], image: str) -> Iterator[s
 
 
 def removal_version(component: str, image: str) -> str | None:
-    """Return the release that removed a component like `exporters.loki`, unless the image is older.
-
-    An image of unknown version counts as older, except for the official one without a version.
-    """
-    group, _, kind = component.partition(".")
-    version = _REMOVED_IN.get(group, {}).get(kind)
-    if version is None:
+    """Return the release that removed a component, or None if the image may still have it."""
+    group, _, kind = component.partition(".")  # An example is "exporters.loki".
+    removed_in = _REMOVED_IN.get(group, {}).get(kind)
+    if removed_in is None:
         return None
 
-    if _NEWEST_IMAGE.fullmatch(image):
-        return version
-    if image_version("otel-collector", image) >= parse_version(version):
-        return version
+    if _LATEST_IMAGE.fullmatch(image):  # This is the official image without a version.
+        return removed_in
+    # An unknown version is the empty tuple. It is less than any release, so the result is None.
+    if image_version("otel-collector", image) >= parse_version(removed_in):
+        return removed_in
     return None

@@ -3,7 +3,8 @@
 Conditions in both languages differ from Python's only in their tokens. So the tokens are
 translated, and each path into the record becomes a name: `.kubernetes.pod_namespace == "shop"`
 becomes `path0 == 'shop'`. Python's parser builds the syntax tree, which is interpreted here and
-never executed. Whatever the lab cannot interpret has an unknown result.
+never executed. Whatever the lab cannot interpret has the unknown result None. The tested pods are
+the *writers*, the lab's pods that write the test's lines.
 """
 
 import ast
@@ -23,7 +24,7 @@ from lab.logs.formats.pod_rules import (
 )
 from lab.logs.writer_pods import WriterPods
 
-_CHARACTERS_MAX = 4000
+_CONDITION_CHARACTERS_MAX = 4000
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _TOKEN = re.compile(
     r"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))"  # The ! in `string!(` is no negation.
@@ -60,7 +61,7 @@ def expression_test(source: str) -> PodTest:
     """Return the test that a condition is true."""
     translation = _translate(source)
     fields = tuple(dict.fromkeys(translation.fields.values()))
-    if len(source) > _CHARACTERS_MAX:
+    if len(source) > _CONDITION_CHARACTERS_MAX:
         return PodTest(fields=fields)
     try:
         tree = ast.parse(translation.code, mode="eval").body
@@ -118,7 +119,7 @@ def _evaluate(node: ast.expr, values: Mapping[str, str | None]) -> Any:
             items = [_evaluate(element, values) for element in elements]
             return Unknown.VALUE if Unknown.VALUE in items else items
         case ast.Call(func=ast.Name(id=name), args=arguments, keywords=[]):
-            return _call(name, [_evaluate(argument, values) for argument in arguments])
+            return _call_if_known(name, [_evaluate(argument, values) for argument in arguments])
 
         case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq() as operator], comparators=[right]):
             is_equal = _are_equal(_evaluate(left, values), _evaluate(right, values))
@@ -137,8 +138,7 @@ def _are_equal(left: object, right: object) -> bool | None:
     return None if Unknown.VALUE in (left, right) else left == right
 
 
-def _call(function: str, arguments: list[Any]) -> Any:
-    """Return the result of one of the functions that the lab knows, or `Unknown.VALUE`."""
+def _call_if_known(function: str, arguments: list[Any]) -> Any:
     result: Any = Unknown.VALUE
     if Unknown.VALUE in arguments:
         return result

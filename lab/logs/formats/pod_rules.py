@@ -74,7 +74,7 @@ class PodField(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PodTest:
-    """Tests a pod. By default, the result is unknown.
+    """Tests a pod. `PodTest()` is the test whose result is always unknown.
 
     Args:
         holds: returns the result for the writers.
@@ -87,7 +87,6 @@ class PodTest:
     texts: tuple[str, ...] = ()
 
     def negated(self) -> "PodTest":
-        """Return the opposite test."""
         return PodTest(lambda writers: negate(self.holds(writers)), self.fields, self.texts)
 
 
@@ -120,7 +119,7 @@ def pod_field(path: str) -> PodField | None:
 def unknown_test(rule: str) -> PodTest:
     """Return the test for a script or setting that the lab cannot interpret.
 
-    If the rule names the container, the test has each kind of field that the rule names.
+    The result is always unknown. Only a rule that mentions the container's name gets `fields`.
     """
     if not re.search(r"(?i)container\W*_?name", rule):
         return PodTest()
@@ -128,7 +127,7 @@ def unknown_test(rule: str) -> PodTest:
 
 
 def compiled(pattern: str) -> re.Pattern[str] | None:
-    """Compile a regular expression of another language, unless Python may read it differently."""
+    """Compile another language's regular expression. Return None if Python may misread it."""
     has_posix_class = "[[:" in pattern
     has_variable = "${" in pattern
     if has_posix_class or has_variable:

@@ -3,7 +3,8 @@
 A parser passes each *raw* setting, as the config writes it, to a method of `Reader`, which expands
 the variables and converts the result. The parser also states the setting's *role*, such as `port`
 or `password`, so that the lab can choose a fitting value for a variable that the input leaves
-unset. The `record_*` methods collect the parser's findings in the reader's `Settings`.
+unset. So reading a setting can add a variable to the container. The `record_*` methods collect the
+parser's findings in the reader's `Settings`. The *input* is the user's chart, manifests or config.
 """
 
 import posixpath
@@ -25,7 +26,7 @@ Role = (
     | Literal["protocol", "logs", "log_folder", "state", "tuning", "file", "pem"]
     | AddressRole
 )
-"""A role says what a config uses a variable for. A `name_part` is in an address or a topic."""
+"""A role says what a variable is for, or is "" if unknown. A `name_part` is in a host or topic."""
 ADDRESS_ROLES: tuple[Role, ...] = get_args(AddressRole)
 
 FILES_MAX = 200
@@ -48,7 +49,7 @@ class Files(Protocol):
         """Return whether a file that was not found could be a part of the user's image."""
 
     def missing_object(self, path: str) -> str:
-        """Name the Secret or ConfigMap that is mounted at a path, if the input lacks it."""
+        """Name the Secret or ConfigMap at a path if the input lacks it, or else return ""."""
 
 
 class Variables(Protocol):
@@ -105,12 +106,12 @@ class Reader:
                 self.settings.other_tls_paths += TLS_PATH.findall(self.value(without_comment))
 
     def open(self, name: Any, folder: str = "", *, parsed: bool = True) -> list[TextFile]:
-        """Return the files that a config refers to.
+        """Return the files that a config refers to. Refuse, or warn of, one that is missing.
 
         Args:
             name: a path or a glob pattern. Only a pattern or a file of the image may match nothing.
             folder: the folder that a relative path starts in, if that is not the working folder.
-            parsed: whether the program expands variables in the file.
+            parsed: whether the program expands variables in the file, which then joins `opened`.
         """
         path = self.path(name, folder)
         may_be_elsewhere = self.prefers_working_folder and "*" not in path
@@ -184,7 +185,7 @@ class Reader:
         if name not in self.defined:
             return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
 
-        # A definition may refer to the container's variable of the same name.
+        # Hide the definition meanwhile: it may refer to the container's variable of that name.
         definition = self.defined.pop(name)
         value = self.value(definition, role)
         self.defined[name] = definition
@@ -199,7 +200,6 @@ class Reader:
         return entries
 
     def flag(self, raw: Any, *, default: bool = False) -> bool:
-        """Return a boolean setting, or the default if it is missing."""
         if not isinstance(raw, str):
             return default
         return self.value(raw, "tuning").lower() in _TRUE_WORDS
@@ -231,7 +231,6 @@ class Reader:
         return Text("/" + posixpath.normpath(path).lstrip("/"), where(raw))
 
     def options(self, *names: str) -> list[str]:
-        """Return the values of these options on the container's command line."""
         return list(option_values(self.arguments, names))
 
     def record_file_input(
@@ -256,11 +255,9 @@ class Reader:
             self.settings.state_files.append(str(self.path(file, role="state")))
 
     def record_flush_delay(self, seconds: float) -> None:
-        """Record for how long a step holds a line back."""
         self.settings.flush_s = max(self.settings.flush_s, seconds)
 
     def record_retry_pause(self, seconds: float) -> None:
-        """Record the longest pause between the retries of an output."""
         self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
 
     def record_filter(

@@ -1,9 +1,10 @@
-"""Finds the rules by which Alloy and Promtail select pods, and applies them to the writers.
+"""Finds the rules by which Alloy and Promtail select pods, and applies them to the lab's pods.
 
 Both programs use Prometheus's *relabeling*. The discovery gives each pod labels such as
 `__meta_kubernetes_namespace`, and each rule in turn changes the labels, or keeps or drops the pod.
 Here, a *route* is the list of rules between the discovery of pods and one reader of logs. A pod's
-lines arrive if all rules of some route keep the pod.
+lines arrive if all rules of some route keep the pod. So an empty route keeps every pod, and also
+stands for a route that the lab cannot follow. The *writers* are the pods that write a test's lines.
 """
 
 import re
@@ -36,8 +37,7 @@ from lab.logs.writer_pods import WriterPods
 
 _Rule = Mapping[str, Any]
 """This is a rule as Promtail writes it: {"source_labels": [...], "regex": ..., "action": ...}."""
-_Labels = dict[str, str | None]
-"""These are a pod's labels during relabeling. An unknown value is None."""
+_Labels = dict[str, str | None]  # None is a value that the lab does not know.
 
 _META = "__meta_kubernetes_"
 _META_FIELDS: dict[str, FieldKind] = {
@@ -56,11 +56,11 @@ _OPAQUE_SOURCE = re.compile(
 )
 """These blocks of Alloy may read the pods' logs by rules that the lab cannot follow."""
 _ROUTES_MAX = 50
-_COMPONENTS_PER_ROUTE_MAX = 10
+_COMPONENTS_PER_ROUTE_MAX = 10  # This ends the search if components refer to each other.
 
 
 def relabeling_routes(files: Iterable[TextFile]) -> list[list[PodRule]]:
-    """Return the routes of all configs among these files. One that is unclear has no rules."""
+    """Return the routes of all Alloy and Promtail configs among these files."""
     alloy_config = Block(Text(""))
     routes: list[list[_Rule]] = []
     for file in files:

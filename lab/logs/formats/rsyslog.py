@@ -28,7 +28,7 @@ _PARAMETER = re.compile(rf"\b([\w.]+)\s*=\s*({_STRING}|\[(?:{_STRING}|[\s,])*+\]
 
 @dataclass(frozen=True, slots=True)
 class _Statement:
-    """Holds a statement, with all values of each parameter by its name in lower case."""
+    """Holds a statement. `lists` has all values of each parameter, by its name in lower case."""
 
     kind: str
     lists: dict[str, list[Text]]
@@ -43,7 +43,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     for file in reader.open(paths[-1]):
         for statement in _parse(reader, file):
             if module := statement.parameters.get("type"):
-                _read_module(reader, module, statement)
+                _read_input_or_action(reader, module, statement)
             reader.record_state(folder=statement.parameters.get("workdirectory"))
 
 
@@ -77,7 +77,7 @@ def _unquote(string: str) -> str:
     return string.removeprefix("`echo ")[:-1].removeprefix('"')
 
 
-def _read_module(reader: Reader, module: Text, statement: _Statement) -> None:
+def _read_input_or_action(reader: Reader, module: Text, statement: _Statement) -> None:
     if module == "imfile":
         reader.record_file_input(statement.lists.get("file", []))
     elif module == "omkafka":

@@ -1,7 +1,7 @@
 """Defines what the lab learns from a shipper's config.
 
 Every parser fills the same `Settings`, so the code that plans a test needs no knowledge of the
-config's format. Outputs with the same *route* get the same lines (see `Output`).
+config's format. A *route* is a key that is equal for the outputs that get the same lines.
 """
 
 import math
@@ -106,13 +106,11 @@ class Settings:
         retry_pause_s: the longest pause between an output's retries.
         line_age_s_max: the time after which a Kafka output gives a line up.
         metrics_port: the port of the shipper's own metrics.
-        components: the plugins that the config needs, as SECTION.TYPE. They matter for the
-            programs of which the lab has a smaller build.
+        components: the needed plugins as SECTION.TYPE, which the lab's smaller builds may lack.
         warnings: a sentence for each thing that may not work in the lab.
         start_failures: a sentence for each reason why the official image cannot start.
-        bulk_settings_off: the settings of Fluent Bit's outputs to the bulk API that are off, with
-            the outputs' places.
-        indexes_pod_labels: whether Vector sends the pods' labels to the bulk API unchanged.
+        bulk_settings_off: each Suppress_Type_Name or Replace_Dots that is off in Fluent Bit.
+        indexes_pod_labels: whether Vector sends the pods' labels to Elasticsearch unchanged.
     """
 
     brokers: list[BrokerAddress] = field(default_factory=list)
@@ -150,5 +148,4 @@ class Settings:
 
     @property
     def log_patterns(self) -> list[Text]:
-        """Return the glob patterns of the files that the shipper reads."""
         return [path.pattern for path in self.log_paths]

@@ -33,8 +33,8 @@ _HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
     "splunk-hec-raw": "splunk",
     "opentelemetry": "otlp-grpc",
 }
-"""The driver loki() is missing because it speaks Loki's own gRPC protocol."""
-_TEMPLATE = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"
+"""With None, the URL tells the protocol. loki() is missing, as it speaks Loki's own gRPC."""
+_COMPUTED_TOPIC_PART = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"
 
 
 @dataclass(slots=True, repr=False)
@@ -104,9 +104,9 @@ def _parse(reader: Reader, file: TextFile, root: _Call) -> None:
     words: list[Text] = []
     for kind, text in _tokens(file):
         if kind == "pragma":
-            _apply_pragma(reader, text, posixpath.dirname(file.path), stack[-1])
+            _define_or_include(reader, text, posixpath.dirname(file.path), stack[-1])
         elif kind == "sign":
-            _apply_sign(stack, text, words)
+            _apply_punctuation(stack, text, words)
             words = []
         else:
             words.append(text)
@@ -116,8 +116,8 @@ def _parse(reader: Reader, file: TextFile, root: _Call) -> None:
         raise mistake(call.name, f"a {call.bracket} is not closed", "add the closing bracket")
 
 
-def _apply_sign(stack: list[_Call], sign: Text, words: list[Text]) -> None:
-    """Handle a bracket or a semicolon, which follows these words."""
+def _apply_punctuation(stack: list[_Call], sign: Text, words: list[Text]) -> None:
+    """Open a call, close one, or end a statement. `words` came before this bracket or `;`."""
     parent = stack[-1]
     if sign in "({" and len(stack) < NESTING_MAX:
         name = sign
@@ -135,7 +135,7 @@ def _apply_sign(stack: list[_Call], sign: Text, words: list[Text]) -> None:
     parent.values += words
 
 
-def _apply_pragma(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
+def _define_or_include(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
     if define := re.match(r"define\s+([\w-]+)\s+\"?([^\"]*)", line):
         reader.defined[define[1]] = Text(define[2].strip(), line.where)
         return
@@ -208,7 +208,7 @@ def _read_kafka_destination(reader: Reader, driver: _Call) -> None:
     raw_topics = [driver.option("topic") or Text("", driver.name.where)]
     if fallback := driver.option("fallback-topic"):
         raw_topics.append(fallback)
-    topics = [kafka.topic_with_wildcards(reader, raw, _TEMPLATE) for raw in raw_topics]
+    topics = [kafka.topic_with_wildcards(reader, raw, _COMPUTED_TOPIC_PART) for raw in raw_topics]
     brokers = driver.option("bootstrap-servers") or driver.option("kafka-bootstrap-servers")
     output = kafka.KafkaOutput(driver.name, brokers, topics)
 

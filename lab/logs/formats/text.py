@@ -48,7 +48,6 @@ class TextFile:
     text: str
 
     def at(self, line: int) -> str:
-        """Return the name of a line for messages."""
         return f"{self.label}, line {line}"
 
     def lines(self) -> Iterator[Text]:
@@ -77,8 +76,8 @@ def located(tree: Any, place: str) -> Any:
 
 
 def mistake(place: object, cause: str, advice: str) -> Refused:
-    """Return the error for a mistake at a value, or at a place that is given as a plain string."""
-    name = place if type(place) is str else where(place)
+    """Return the error for a mistake. `place` is a value of a tree, or a plain file and line."""
+    name = place if type(place) is str else where(place)  # A `Text` would pass isinstance.
     name = name or "the config"
     return Refused(f"use {name}", cause, advice)
 
@@ -136,6 +135,7 @@ class _YamlParser:
         self._file = file
         self._value_of = value_of
         self._key_of = key_of
+        # Without aliases, a file has no more values than characters.
         self._values_left = len(file.text) + ALIAS_VALUES_MAX
 
     def documents(self) -> list[Any]:
@@ -224,7 +224,7 @@ def _syntax_error(file: TextFile, error: Exception) -> Refused:
 
 
 def pasting_mistake(file: TextFile, line: int) -> Refused | None:
-    """Explain a syntax error by text from a web page, if this line or the one above has any."""
+    """Return an error if this line or the one above shows that it was pasted from a web page."""
     lines = file.text.split("\n")
     for number in range(min(line, len(lines)), max(line - 2, 0), -1):
         failure = f"read {file.at(number)}"
@@ -243,13 +243,13 @@ def split_first_word(line: str) -> tuple[str, str]:
 
 
 def list_entries(parts: Iterable[str], place: str) -> list[Text]:
-    """Return the parts of a split list without spaces, quotes and brackets, unless empty."""
+    """Strip spaces, quotes and brackets from each part, and drop the parts that are then empty."""
     entries = (part.strip(" \t\n\"'[]") for part in parts)
     return [Text(entry, place) for entry in entries if entry]
 
 
 def listed(value: Any) -> list[Any]:
-    """Return a setting that may be missing, single or a list as a list."""
+    """Return a setting as a list: None becomes [], and a single value becomes [value]."""
     if value is None:
         return []
     return value if isinstance(value, list) else [value]

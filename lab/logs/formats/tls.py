@@ -15,7 +15,7 @@ TlsSettings = dict[TlsRole, Any]
 """These are an output's unexpanded settings, such as {"ca": "${CA_FILE}", "key": None}."""
 
 _TRUST_STORES = (
-    "probe",
+    "probe",  # With this word, librdkafka searches the usual paths.
     "/etc/ssl/certs",
     "/etc/ssl/certs/",
     "/etc/pki/tls/certs",
@@ -34,7 +34,7 @@ def tls_settings(settings: Mapping[str, Any], ca: str, certificate: str, key: st
 
 
 def tls_files(reader: Reader, paths: TlsSettings, texts: TlsSettings) -> list[TlsFile]:
-    """Return an output's files. A setting in `paths` may be PEM text; one in `texts` must be."""
+    """Return an output's files. `paths` holds paths or PEM text, and `texts` only PEM text."""
     return _resolve(reader, paths, "file") + _resolve(reader, texts, "pem")
 
 

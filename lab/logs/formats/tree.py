@@ -57,7 +57,7 @@ class Syntax:
 class Setting:
     """Holds a value, a list or a group of settings.
 
-    Indexing never fails: a setting that the config lacks is returned with `exists` false.
+    Indexing never fails and adds nothing: a setting that the config lacks has `exists` false.
 
     Args:
         syntax: the program's syntax.
@@ -135,7 +135,6 @@ class Setting:
 
     @property
     def exists(self) -> bool:
-        """Return whether the config gives the setting a value."""
         return self.value is not None or bool(self.children)
 
     def text(self, role: Role = "") -> str:
@@ -166,7 +165,7 @@ class Setting:
         return str(self.syntax.reader.path(self.value, role="state"))
 
     def set(self, value: Any, *, unless: bool = False) -> list[ConfigEdit]:
-        """Return the edit that sets a value, `unless` today's value is good enough."""
+        """Return the edit that sets a value, or no edit if `unless` is true."""
         return [] if unless else [ConfigEdit(self.file, "set", self.path, value)]
 
     def add(self, value: Any) -> list[ConfigEdit]:
@@ -188,7 +187,6 @@ class Setting:
         return edits
 
     def walk(self) -> Iterator["Setting"]:
-        """Yield this setting and all settings below it."""
         yield self
         for child in self.children.values():
             yield from child.walk()

@@ -20,13 +20,13 @@ _URL = re.compile(
     r"(?P<path>[/?#].*)?",
     re.IGNORECASE | re.ASCII,
 )
-_URL_IN_TEXT = re.compile(
+_URL_IN_TEXT = re.compile(  # This matches a URL, or a host with a port of `_KIND_BY_PORT`.
     r"(?i)\b(?:https?|grpcs?)://[^\s\"'`<>,;\\]+"
     r"|(?<![\w.:/@$}{)-])[a-z0-9][\w.-]{0,252}:(?:9200|4317|4318)(?![\w.:-])"
 )
 _LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?:{_LABEL}\.)*(?![0-9]+$){_LABEL}")
-"""Kubernetes accepts these as host aliases. A name that ends in a number is a damaged address."""
+"""Kubernetes accepts these as host aliases. The last label is no number, as in "10.0.0.256"."""
 
 _KIND_BY_PATH: dict[str, OutputKind] = {
     r"/loki/api/v1/push\b|/api/prom/push\b": "loki",

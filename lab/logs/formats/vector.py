@@ -1,8 +1,8 @@
 """Reads the configs of Vector.
 
 A config is a graph of *components*: sources, transforms and sinks. Each transform or sink names the
-components before it in its `inputs`. Sinks with the same inputs get the same lines, so these names
-serve as a sink's route.
+components before it in its `inputs`. Sinks with the same inputs get the same lines, so they share a
+*route*, which is the list of these names. Sources and transforms are the *producers*.
 """
 
 import re
@@ -29,7 +29,7 @@ _HTTP_SINKS: dict[str, OutputKind | None] = {
     "elasticsearch": "opensearch",
     "splunk_hec_logs": "splunk",
     "opentelemetry": "otlp-http",
-    "http": None,
+    "http": None,  # The path of the URL tells the protocol.
 }
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
 _LABEL_FIELDS = {"kubernetes", "kubernetes.pod_labels"}
@@ -82,7 +82,7 @@ def _upstream(
 
 
 def _lines_from(reader: Reader, producers: dict[str, Any], inputs: Sequence[str]) -> list[str]:
-    """Return the lines of the files that can reach a sink through these inputs."""
+    """Return patterns for the lines that can reach a sink through these inputs."""
     file_patterns = []
     pod_patterns = []
     for settings in _upstream(reader, producers, inputs):
@@ -102,8 +102,8 @@ def _indexes_pod_labels(reader: Reader, producers: dict[str, Any], sink: dict[st
     if sink.get("type") != "elasticsearch" or omits_labels:
         return False
 
-    keeping = {name: step for name, step in producers.items() if _keeps_labels(reader, step)}
-    upstream = _upstream(reader, keeping, reader.values(sink.get("inputs")))
+    label_keepers = {name: step for name, step in producers.items() if _keeps_labels(reader, step)}
+    upstream = _upstream(reader, label_keepers, reader.values(sink.get("inputs")))
     return any(settings.get("type") == "kubernetes_logs" for settings in upstream)
 
 

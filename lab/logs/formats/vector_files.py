@@ -16,7 +16,7 @@ _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
 
 
 def load_config(reader: Reader, paths: Sequence[str]) -> dict[str, Any]:
-    """Return the merged tree of the files at these paths. A folder is given as FOLDER/*."""
+    """Return the merged tree of these files. A path that ends in /* stands for a folder."""
     config: dict[str, Any] = {}
     for path in paths:
         is_folder = path.endswith("/*")
@@ -27,17 +27,17 @@ def load_config(reader: Reader, paths: Sequence[str]) -> dict[str, Any]:
 
 
 def _load_folder(reader: Reader, pattern: str) -> Iterator[dict[str, Any]]:
-    yield from map(_parse, _config_files(reader, pattern))
+    yield from map(_parse, _open_config_files(reader, pattern))
 
     # A folder may also have one component in each file, as in sinks/NAME.yaml.
     folder = pattern.removesuffix("/*")
     for group in ("sources", "transforms", "sinks"):
-        for file in _config_files(reader, f"{folder}/{group}/*"):
+        for file in _open_config_files(reader, f"{folder}/{group}/*"):
             name = Text(PurePosixPath(file.path).stem, file.label)
             yield {group: {name: _parse(file)}}
 
 
-def _config_files(reader: Reader, pattern: str) -> list[TextFile]:
+def _open_config_files(reader: Reader, pattern: str) -> list[TextFile]:
     return [file for file in reader.open(pattern) if file.path.endswith(_SUFFIXES)]
 
 

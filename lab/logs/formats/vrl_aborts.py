@@ -2,7 +2,7 @@
 
 The script is split into words and statements. A block aborts if any of its statements does, and an
 `if` aborts if the branch that its condition selects does. `pod_expressions.py` interprets the
-conditions, after each variable that is assigned only once has been replaced by its value.
+conditions, after each *alias*, a variable that is assigned only once, is replaced by its value.
 """
 
 import re
@@ -18,9 +18,9 @@ _WORD = re.compile(
 )
 """A path such as `.labels."a/b"` is one word, and so is the start of a call such as `string!(`."""
 _STATEMENT_ENDS = ("\n", ";")
-_CONTINUING_WORDS = ("&&", "||", "??", "=", "==", "!=", "else")
-"""A statement goes on in the next line after one of these words."""
+_CONTINUING_WORDS = ("&&", "||", "??", "=", "==", "!=", "else")  # These continue in the next line.
 _WORDS_MAX = 5000
+_ALIAS_CHARACTERS_MAX = 5000
 
 _Words = Sequence[str]
 _Aliases = dict[str, str]
@@ -55,7 +55,7 @@ def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodTest:
         body, _ = _split_block(statement)
         return _block_aborts(body, aliases)
     if statement[0] != "if" or "{" not in statement:
-        return PodTest()
+        return PodTest()  # The result is unknown.
 
     opening = statement.index("{")
     condition = expression_test(_to_source(statement[1:opening], aliases))
@@ -117,8 +117,8 @@ def _find_aliases(words: _Words) -> _Aliases:
     aliases: _Aliases = {}
     for name, *rest in _statements(words):
         if rest[:1] == ["="] and assignments[name] == 1:
-            # The cut keeps aliases of aliases from growing without limit.
-            aliases[name] = f"({_to_source(rest[1:], aliases)})"[:_WORDS_MAX]
+            # Aliases of aliases could grow without limit. One that is cut is too long to interpret.
+            aliases[name] = f"({_to_source(rest[1:], aliases)})"[:_ALIAS_CHARACTERS_MAX]
     return aliases
 
 
