@@ -14,8 +14,7 @@ from lab.logs.deployment import Output
 Rejection = Literal[
     "429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"
 ]
-"""A server turns lines away for these reasons. The last three depend on the lines themselves, and
-the others are injected."""
+"""A server rejects lines for these reasons. The lines cause the last three; the lab, the others."""
 
 
 class Destination(Protocol):
@@ -30,7 +29,7 @@ class Destination(Protocol):
         """Return the acknowledged lines, by the shipper's name and by the output that sent them."""
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
-        """Count all lines that have arrived. `written` says how many lines each pod has written.
+        """Fetch the new lines into `arrivals`. `written` has the number of lines of each pod.
 
         Raises:
             Unavailable: the server does not answer, or the time is up. The next call continues
@@ -38,10 +37,10 @@ class Destination(Protocol):
         """
 
     def freeze(self) -> Fault:
-        """Return the fault with which the server keeps its connections, but answers no node."""
+        """Return a fault, not yet injected, in which the server keeps connections but is silent."""
 
     def answers(self) -> bool:
-        """Return whether the server answers within a few seconds."""
+        """Ask the server, and return whether it answers within a few seconds."""
 
 
 @runtime_checkable

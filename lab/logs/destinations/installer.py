@@ -21,7 +21,7 @@ POLL_S = 0.5
 
 
 class Target(Cluster, Protocol):
-    """Represents the cluster of an installation. `state` is its folder on this machine."""
+    """Represents the cluster that gets the shipper. `state` is its folder on this machine."""
 
     state: Path
     endpoints: Endpoints
@@ -60,7 +60,7 @@ class Installer(Protocol):
 
 
 def poll_cluster(cluster: Cluster, check: Callable[[], str | None], timeout_s: float) -> str | None:
-    """Repeat a check until it finds no problem. After the time-out, return the last problem.
+    """Wait until a check returns None for "no problem". At the time-out, return its problem.
 
     An API server that is too busy to answer counts as a problem, and does not end the wait.
     """

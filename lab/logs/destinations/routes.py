@@ -5,8 +5,8 @@ Each host gets a *route*, which becomes a Service:
     name in the config --hostAliases--> Service --port--> port of the server's pod
     IP address in the config --externalIPs--^
 
-A name is resolved in each deployment's own pods, but an IP address leads to the same Service for
-all deployments.
+A *deployment* is one shipper with its Kubernetes objects. A name is resolved in each deployment's
+own pods, but an IP address leads to the same Service for all deployments.
 """
 
 import ipaddress
@@ -38,12 +38,11 @@ class Route:
 
     @property
     def is_ip_address(self) -> bool:
-        """Return whether the host is an IP address and not a name."""
         return parse_ip_address(self.host) is not None
 
 
 def routes_to(pod: str, ports_by_host: Mapping[tuple[str, str], dict[int, int]]) -> list[Route]:
-    """Return the routes to a pod, given the ports of each deployment's name and host."""
+    """Return the routes to a pod. The keys of `ports_by_host` are (deployment's name, host)."""
     return [Route(name, host, ports, pod) for (name, host), ports in ports_by_host.items()]
 
 
@@ -75,14 +74,14 @@ def require_distinct(routes: Iterable[Route]) -> None:
     """Check that the routes do not contradict each other.
 
     Raises:
-        Refused: a deployment's name would lead to two pods, or an IP address and port to two ports.
+        Refused: one host name would lead to two pods, or one IP address and port to two ports.
     """
     pods: dict[tuple[str, str], str] = {}
-    targets: dict[tuple[str, int], int] = {}
+    pod_ports: dict[tuple[str, int], int] = {}
     for route in routes:
         if route.is_ip_address:
             for port, target in route.ports.items():
-                if targets.setdefault((route.host, port), target) != target:
+                if pod_ports.setdefault((route.host, port), target) != target:
                     raise Refused(
                         f"lead {route.host}:{port} to the lab",
                         "two outputs write to this IP address, "

@@ -12,11 +12,11 @@ from lab.logs.deployment import Deployment, OutputKind
 from lab.logs.destinations.receiver import loki
 
 Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
-"""A step that needs a feature applies only to the servers that have it."""
+"""A step of a test that needs a feature applies only to the servers that have it."""
 PORTS = ("9092", "9100:9299")
 """The pods of all servers listen on these ports, which are written as iptables takes them."""
 LINE_BYTES_MAX = 2**20
-"""This is Kafka's limit. No shipper has to deliver a longer line, whatever its server takes."""
+"""This is Kafka's limit. The lab expects no longer line to arrive at any server."""
 
 # `lab.images.table` has images of these versions.
 OPENSEARCH_VERSION = "2.19.6"

@@ -1,7 +1,7 @@
 """Counts the lines that the HTTP and gRPC servers have stored, each output by itself.
 
-The receiver in the servers' pod keeps the lines in numbered batches. The lab reads them page by
-page through the Kubernetes API, and each request confirms the batches that it has already counted.
+The *receiver*, the lab's program in the servers' pod, keeps the lines in numbered batches. The lab
+reads them page by page, and each request confirms the batches that it has already counted.
 """
 
 import base64
@@ -33,7 +33,7 @@ REQUEST_TIMEOUT_S = 15.0
 def proxy_path(layout: Layout, port: str, path: str) -> str:
     """Return the path at which the API server forwards to a named port of the servers' pod.
 
-    The way through the API server works wherever Docker runs.
+    The lab goes through the API server, because that works with a local or a remote Docker daemon.
     """
     return f"{PODS}/{POD_NAME}:{layout.ports[port]}/proxy{path}"
 
@@ -65,7 +65,6 @@ class HttpDestination:
         self.title = title[:1].upper() + title[1:]
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
-        """Read pages from the receiver until it has no more."""
         deadline_s = self._clock.now_s() + timeout_s
         for lines in self._lines_by_output:
             lines.expect(written, self._clock.now_s())
@@ -86,7 +85,7 @@ class HttpDestination:
     def _count_page(self, page: Mapping[str, Any]) -> None:
         for entry in page["batches"]:
             payload = bytes(cramjam.snappy.decompress_raw(base64.b64decode(entry["snappy"])))
-            batch = Batch(payload, entry["records"], entry["number"] + 1)
+            batch = Batch(payload, entry["records"], next_offset=entry["number"] + 1)
             self._lines_by_output[entry["output"]].add([batch], self._clock.now_s())
             self._last_batch = entry["number"]
 
@@ -99,7 +98,6 @@ class HttpDestination:
         return PauseProxy(fault="pause-proxy")
 
     def answers(self) -> bool:
-        """Return whether the proxy answers."""
         path = proxy_path(self._plan.layout, "health", "/")
         try:
             self._kube.get(path, timeout_s=WITNESS_TIMEOUT_S)

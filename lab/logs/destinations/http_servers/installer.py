@@ -1,7 +1,7 @@
 """Starts the pod with the HTTP and gRPC servers.
 
 The pod comes with a Secret, which has the programs' configs and keys, and with a ConfigMap, which
-has the receiver's code. `pod.py` defines their content.
+has the code of the *receiver*, the lab's own server. `pod.py` defines their content.
 """
 
 from collections.abc import Sequence
@@ -27,7 +27,7 @@ START_TIMEOUT_S = 180.0
 class HttpInstaller:
     """Implements `Installer` for the HTTP and gRPC outputs of some deployments.
 
-    The core node must already have the images of `programs`.
+    The pod runs on the node with the role core, which must already have the images of `programs`.
     """
 
     object_names = tuple(

@@ -1,6 +1,6 @@
 """Numbers the HTTP and gRPC outputs of deployments, and assigns the ports of the servers' pod.
 
-Each address of an output gets a *frontend*, which is a port of the proxy. So the port alone tells
+Each address of an output gets a *frontend*, which is a port of HAProxy. So the port alone tells
 which output has sent a request. The frontends' ports come first, then the inner ports, which no
 shipper dials, and then those of the Collector.
 """
@@ -52,7 +52,7 @@ class Layout:
 
 
 class ServedOutput(NamedTuple):
-    """Holds an output together with the deployment that has it."""
+    """Holds an output together with its shipper's deployment."""
 
     deployment: Deployment
     output: Output
@@ -83,7 +83,6 @@ class ServerPlan:
 
     @property
     def routes(self) -> list[Route]:
-        """Return a route for each host of each deployment."""
         ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
         for frontend in self.frontends:
             deployment = self.outputs[frontend.output].deployment
@@ -102,7 +101,7 @@ class ServerPlan:
     def collector_ports(self, nodes: Iterable[str]) -> dict[tuple[int, str], int]:
         """Return the Collector's port for each output's number and each node.
 
-        The Collector passes no header on, so the port must tell the sender.
+        The Collector drops the proxy's headers, so the port must identify the output and the node.
         """
         first = self.layout.first_port + FRONTENDS_MAX + len(_INNER_PORTS)
         senders = itertools.product(self.otlp_outputs, [*nodes, UNKNOWN_NODE])

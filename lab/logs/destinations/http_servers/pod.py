@@ -113,11 +113,11 @@ def _metadata() -> Object:
 
 
 def commands(layout: Layout) -> dict[str, list[str]]:
-    """Return the command of each program."""
+    """Return the command of each program, by its name in `IMAGES`."""
     # HAProxy runs under the name by which the fault pause-proxy finds it.
-    renamed = f"{layout.scratch}/{PROXY}"
+    symlink = f"{layout.scratch}/{PROXY}"
     proxy_config = f"{layout.config}/{proxy.CONFIG_FILE}"
-    proxy_script = f'ln -s "$(command -v haproxy)" {renamed}; exec {renamed} -db -f {proxy_config}'
+    proxy_script = f'ln -s "$(command -v haproxy)" {symlink}; exec {symlink} -db -f {proxy_config}'
     return {
         "haproxy": ["sh", "-ec", proxy_script],
         "receiver": ["python3", "-m", server.__name__, f"{layout.config}/receiver.json"],
@@ -127,7 +127,7 @@ def commands(layout: Layout) -> dict[str, list[str]]:
 
 
 def code_config_map() -> Object:
-    """Return the ConfigMap that brings the receiver's code, so that it has the lab's version."""
+    """Return the ConfigMap with the receiver's code, which thus always matches the lab's code."""
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": _metadata(), "data": code_files()}
 
 

@@ -2,7 +2,8 @@
 
 Each address of an output has its own frontend. For each request, the frontend looks up the sending
 node and that node's injected fault in two maps, checks the login, and passes the results on in
-headers. HAProxy rejects no valid request itself: the receiver does that, and so can count it.
+headers. HAProxy rejects no valid request itself. It leaves that to the *receiver*, the lab's own
+server behind it, which counts the rejections.
 """
 
 import hashlib
@@ -26,9 +27,9 @@ CONFIG_FILE = "haproxy.cfg"
 FAULTS_MAP = "faults.map"
 _NODES_MAP = "nodes.map"
 
-# The proxy never repeats a request and outwaits every scenario, so that all retries and time-outs
-# are the shipper's own. Each Fluent Bit can keep over 100 idle connections, and one that the proxy
-# has not accepted hangs. So the proxy accepts many connections, and requests queue instead.
+# The proxy never retries, and outwaits any scenario, so retries and time-outs are the shipper's.
+# Each Fluent Bit can keep over 100 idle connections, and a connection that the proxy has not
+# accepted hangs. So the proxy accepts many connections, and requests queue instead.
 _COMMON_SECTIONS = """\
 global
   maxconn 8000
@@ -159,7 +160,7 @@ def _login_check(header: str, value: str, *, exempts_get: bool) -> str:
 
 
 def _grpc_size_check() -> Iterator[str]:
-    """Send a gRPC message whose stated length is too large to the receiver.
+    """Divert a gRPC message to the receiver if its stated length exceeds the limit.
 
     The Collector would reset the stream, and HAProxy then often loses its answer. The receiver
     gives the same answer after the upload. The Collector still rejects what is too large after

@@ -18,7 +18,7 @@ from lab.logs.deployment import Deployment, Output
 from lab.logs.table import Shipper
 from lab.logs.topics import topic_pattern
 
-_retried = retry(
+_retry_if_unavailable = retry(
     retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True
 )
 
@@ -48,7 +48,6 @@ class KafkaDestination:
                 self.arrivals.setdefault(deployment.name, {})[output] = lines
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
-        """Read all topics to their ends."""
         self._follower.expect(written)
         self._follower.poll(timeout_s)
 
@@ -58,14 +57,14 @@ class KafkaDestination:
     def answers(self) -> bool:
         return self._cluster.broker_answers(WITNESS_TIMEOUT_S)
 
-    @_retried
+    @_retry_if_unavailable
     def topic_ids(self) -> dict[str, str]:
         return {partition.topic: partition.topic_id for _, partition in self._follower.partitions()}
 
     def delete_topics(self, names: Sequence[str]) -> None:
         self._reader.delete_topics(names)
 
-    @_retried
+    @_retry_if_unavailable
     def create_topics(self, names: Sequence[str]) -> None:
         self._reader.create_topics(names, FETCH_TIMEOUT_S)
 

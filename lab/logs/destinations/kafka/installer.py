@@ -21,6 +21,7 @@ from lab.logs.destinations.kafka import listeners
 KAFKA_TIMEOUT_S = 120.0
 """Kafka restarts within 10 s, or within 30 s on a busy machine."""
 REQUEST_TIMEOUT_S = 15.0
+_PROBE_TIMEOUT_S = 2.0
 
 _LISTENERS_SECRET = ObjectName("v1", "Secret", NAMESPACE, listeners.SECRET_NAME)
 _KAFKA_PODS = label_selector("kafka")
@@ -42,24 +43,23 @@ class KafkaInstaller:
     def __init__(self, deployments: Sequence[Deployment]) -> None:
         self._plan = listeners.plan_brokers(deployments)
         self.routes = self._plan.routes
-        self._outdated_uids: set[str] = set()
+        self._deleted_pod_uids: set[str] = set()
 
         self._topics: set[str] = set()
         for deployment in deployments:
             self._topics.update(deployment.topic_names)
 
     def start(self, cluster: Target, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
-        """Store the listeners, and delete Kafka's pod."""
         files = listeners.secret_files(self._plan)
         secrets = {name: SecretStr(text) for name, text in files.items()}
         kube.apply_secret(listeners.SECRET_NAME, secrets)
 
-        self._outdated_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
+        self._deleted_pod_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
         kube.delete_pods(_KAFKA_PODS)
 
     def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
         """Wait until a new pod of Kafka answers, and add the users and topics."""
-        _require_current_kafka(kube)
+        _require_configurable_kafka(kube)
 
         with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
             problem = poll_cluster(cluster, lambda: self._problem(cluster, kube), KAFKA_TIMEOUT_S)
@@ -77,12 +77,12 @@ class KafkaInstaller:
     def _problem(self, cluster: Target, kube: Kube) -> str | None:
         """Say why the new Kafka cannot be used yet, or return None."""
         ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
-        if not ready_uids - self._outdated_uids:
+        if not ready_uids - self._deleted_pod_uids:
             return "its pod is not ready"
-        return None if cluster.broker_answers(2.0) else "no answer yet"
+        return None if cluster.broker_answers(_PROBE_TIMEOUT_S) else "no answer yet"
 
 
-def _require_current_kafka(kube: Kube) -> None:
+def _require_configurable_kafka(kube: Kube) -> None:
     """Refuse a cluster whose Kafka is turned off, or does not mount the listeners' Secret."""
     spec = kube.get(f"/apis/apps/v1/namespaces/{NAMESPACE}/statefulsets/kafka")["spec"]
     volumes = spec["template"]["spec"]["volumes"]
@@ -93,6 +93,6 @@ def _require_current_kafka(kube: Kube) -> None:
 
 
 def restart_if_changed(kube: Kube, removed: Sequence[ObjectName]) -> None:
-    """Give Kafka a new pod without listeners, users and topics, if an installation has used it."""
+    """Reset Kafka with a new pod, if the clean-up has `removed` the Secret with its listeners."""
     if _LISTENERS_SECRET in removed:
         kube.delete_pods(_KAFKA_PODS)

@@ -1,4 +1,4 @@
-"""Plans how the broker addresses of deployments lead to the lab's Kafka.
+"""Plans how the broker addresses in the shippers' configs lead to the lab's Kafka.
 
 There is one *listener* for each way to connect, such as TLS with SASL. A listener advertises the
 first address that uses it, so that clients stay with names that their certificate check accepts.
@@ -64,7 +64,7 @@ def plan_brokers(deployments: Sequence[Deployment]) -> BrokerPlan:
     """
     listener_ports: dict[Listener, int] = {}
     ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
-    targets: dict[tuple[str, str, int], int] = {}
+    port_by_address: dict[tuple[str, str, int], int] = {}
     for deployment in deployments:
         for listener, addresses in _listeners_of(deployment):
             port = listener_ports.setdefault(listener, LISTENER_PORTS.start + len(listener_ports))
@@ -72,7 +72,7 @@ def plan_brokers(deployments: Sequence[Deployment]) -> BrokerPlan:
                 host = routable_host(deployment, address.host, address.port, is_broker=True)
                 # A name is resolved per pod, but an IP address is the same for all deployments.
                 scope = "" if parse_ip_address(host) else deployment.name
-                if targets.setdefault((scope, host, address.port), port) != port:
+                if port_by_address.setdefault((scope, host, address.port), port) != port:
                     raise Refused(
                         f"lead {host}:{address.port} to the lab's Kafka",
                         "two outputs use it with different security settings",
@@ -121,7 +121,7 @@ def _check_plan(plan: BrokerPlan) -> None:
 def secret_files(plan: BrokerPlan) -> dict[str, str]:
     """Return the files of the Secret, by name.
 
-    A sed script extends the lists in server.properties. The other file has properties to append.
+    append.sed extends the lists in server.properties, and listeners.properties is appended to it.
     """
     additions = defaultdict(list)
     properties = []

@@ -1,7 +1,7 @@
 """Answers the requests of the APIs that need no state.
 
 These are JSON over HTTP, Splunk's HTTP Event Collector, and OTLP as the lab's Collector forwards
-it. Each function splits a request into its records.
+it. Each function splits a request into its *records*, the log entries that the lab will count.
 """
 
 from lab.logs.destinations.receiver import protobuf
@@ -19,7 +19,7 @@ _LOG_RECORDS = 2
 
 
 def answer_json(request: Request) -> Reply:
-    """Take JSON values, or else lines of text. The team's server is unknown, so nothing fails."""
+    """Take JSON values, or else lines of text. The real server's rules are unknown, so all pass."""
     try:
         records = [to_json(value) for value in json_values(request.body)]
     except BadRequest:
@@ -44,7 +44,7 @@ def _answer_splunk_events(body: bytes) -> Reply:
     records: list[bytes] = []
     try:
         for event in json_values(body):
-            # A metric has only fields.
+            # A metric is valid with "fields" and without "event".
             if not isinstance(event, dict) or not event.keys() & {"event", "fields"}:
                 return _invalid_event("Event field is required", 12, records)
             if event.get("event") == "":
@@ -76,7 +76,7 @@ def answer_otlp(request: Request) -> Reply:
 
 def reject_grpc_message(request: Request) -> Reply:
     """Answer as the Collector does to a message that is too large as it was sent."""
-    stated_bytes = int.from_bytes(request.body[1:5])
+    stated_bytes = int.from_bytes(request.body[1:5])  # The length follows one byte of flags.
     error = f"grpc: received message larger than max ({stated_bytes} vs. {GRPC_MESSAGE_BYTES_MAX})"
     return Reply(
         200,  # gRPC reports its errors in headers.

@@ -35,7 +35,7 @@ _QUEUE_FULL = {
         "reason": "rejected execution: the write queue is full",
     },
 }
-_SETUP_ANSWERS: dict[str, Any] = {
+_MOCK_ANSWERS_BY_ENDPOINT: dict[str, Any] = {
     # Elastic's clients check the number and the tagline, and OpenSearch's check the distribution.
     "": {
         "name": "lab",
@@ -48,7 +48,6 @@ _SETUP_ANSWERS: dict[str, Any] = {
     "_license": {"license": {"uid": "lab", "type": "basic", "status": "active"}},
     "_xpack": {"features": {"ilm": {"available": True, "enabled": True}}},
 }
-"""This has the mock answers by the first part of the path."""
 _ACTIONS = ("index", "create", "update", "delete")
 _KEPT_PARAMETERS = ("_index", "_id")
 """An item's other parameters name things that only the team's server has, such as a pipeline, or
@@ -56,7 +55,7 @@ that only some versions take, such as a mapping type."""
 
 
 class BulkApi:
-    """Serves the output with a given number."""
+    """Serves one output of a shipper. `output` is its number in the receiver's settings."""
 
     def __init__(self, opensearch: OpenSearch, output: int) -> None:
         self._opensearch = opensearch
@@ -86,7 +85,7 @@ class BulkApi:
             return Reply(result["status"], to_json(result), rejected=rejected)
 
         endpoint = parts[0] if parts else ""
-        return Reply(200, to_json(_SETUP_ANSWERS.get(endpoint, {"acknowledged": True})))
+        return Reply(200, to_json(_MOCK_ANSWERS_BY_ENDPOINT.get(endpoint, {"acknowledged": True})))
 
     def _write(
         self, items: list[Item], node: str, reject_every_second: bool
@@ -95,7 +94,7 @@ class BulkApi:
         if not items:
             raise BadRequest("the request has no items")
 
-        failures: list[dict[str, Any] | None] = []
+        failures: list[dict[str, Any] | None] = []  # None leaves the result to OpenSearch.
         accepted = []
         for item in items:
             if reject_every_second and next(self._rejection_turns[node]):
@@ -128,7 +127,7 @@ def _errors(results: Results) -> Iterator[str]:
 
 
 def _first_error(items: list[Item], results: Results) -> str:
-    """Describe the first rejected item with a writer's line. Other logs explain no missing line."""
+    """Describe the first rejected item with a test line, or return "". Other logs do not count."""
     for item, result_by_action in zip(items, results, strict=True):
         result = result_by_action[item.action]
         if "error" in result and LINE_ID.search(item.source):

@@ -43,7 +43,7 @@ class BulkWriter:
     def __init__(self, send: Callable[[list[Item]], Results], slots: threading.Semaphore) -> None:
         self._send = send
         self._slots = slots
-        self._waiting: deque[_Page] = deque()
+        self._waiting: deque[_Page] = deque()  # Any thread appends, and only the sender pops.
         self._sender = ThreadPoolExecutor(1)
 
     def write(self, items: list[Item]) -> Results:
@@ -56,7 +56,7 @@ class BulkWriter:
         return results
 
     def _send_waiting(self) -> None:
-        if not self._waiting:  # An earlier call has taken this call's page along.
+        if not self._waiting:  # An earlier call has already sent this call's page.
             return
         with self._slots:
             self._send_pages(self._pop_pages_that_fit())
@@ -80,8 +80,8 @@ class BulkWriter:
         items = list(itertools.chain.from_iterable(page.items for page in pages))
         try:
             results = iter(self._send(items))
-        except Exception as error:  # noqa: BLE001  # The threads that wait raise it.
-            # A bad request stores nothing. Only the invalid page may fail, so each is sent alone.
+        except Exception as error:  # noqa: BLE001  # The callers of `write` raise it.
+            # A rejected request stores nothing. Resend each page alone, so only the bad one fails.
             retry_singly = isinstance(error, BadRequest) and len(pages) > 1
             for page in pages:
                 if retry_singly:

@@ -16,8 +16,9 @@ BODY_BYTES_MAX = 100 * 2**20
 requests, before and after decompression."""
 
 _CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})(;.*)?\r?\n")
-_ZLIB_OR_GZIP = 32 + zlib.MAX_WBITS
-_JSON_DECODER = json.JSONDecoder(strict=False)
+_ZLIB_OR_GZIP = 32 + zlib.MAX_WBITS  # With 32 added, zlib detects the header.
+_CHUNK_LINE_BYTES_MAX = 1024
+_JSON_DECODER = json.JSONDecoder(strict=False)  # Strings may contain control characters.
 _NOT_SPACE = re.compile(r"\S")
 
 
@@ -36,11 +37,11 @@ def read_body(stream: BufferedIOBase, content_length: str, transfer_encoding: st
 
 def _read_chunks(stream: BufferedIOBase) -> bytes:
     body = bytearray()
-    while match := _CHUNK_SIZE.fullmatch(stream.readline(1024)):
+    while match := _CHUNK_SIZE.fullmatch(stream.readline(_CHUNK_LINE_BYTES_MAX)):
         size = int(match[1], 16)
         if size == 0:
             # The last chunk is empty. Trailers may follow it, up to an empty line.
-            while stream.readline(1024).strip():
+            while stream.readline(_CHUNK_LINE_BYTES_MAX).strip():
                 continue
             return bytes(body)
 

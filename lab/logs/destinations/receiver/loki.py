@@ -44,7 +44,7 @@ BEHIND_S_MAX = 3600
 
 
 class _Bucket(NamedTuple):
-    """Holds how many bytes a node could still send at a time."""
+    """Holds a token bucket: the bytes that a node could still send at the time `at_s`."""
 
     bytes_left: float
     at_s: float
@@ -53,12 +53,12 @@ class _Bucket(NamedTuple):
 class Loki:
     """Takes the pushes of one output. `now_s` returns the Unix time.
 
-    Each node has its own rate limit, so that one scenario cannot cost another its lines.
+    Each node has its own rate limit, so that a test on one node cannot make another lose lines.
     """
 
     def __init__(self, now_s: Callable[[], float]) -> None:
         self._now_s = now_s
-        self._lock = threading.Lock()
+        self._lock = threading.Lock()  # It guards the three collections below.
         self._buckets: dict[str, _Bucket] = {}
         self._newest_ns: dict[Labels, int] = {}
         self._entry_hashes: set[int] = set()
@@ -66,23 +66,23 @@ class Loki:
     def answer(self, request: Request) -> Reply:
         """Answer a request. As in Loki, valid entries are kept even if others fail the push."""
         if request.method in ("GET", "HEAD"):
-            return _text_answer(200, "ready")
+            return _text_reply(200, "ready")
         if request.sent_bytes > REQUEST_BYTES_MAX:
-            return _text_answer(413, "Request Entity Too Large", reason="batch-size")
+            return _text_reply(413, "Request Entity Too Large", reason="batch-size")
 
         streams = parse_push(request)
         if not streams:
-            return _text_answer(422, "at least one valid stream is required for ingestion")
+            return _text_reply(422, "at least one valid stream is required for ingestion")
         for stream in streams:
             for name, _ in sorted(stream.labels):
                 if not _LABEL_NAME.fullmatch(name):
-                    return _text_answer(400, f"couldn't parse labels: invalid name {name[:100]}")
+                    return _text_reply(400, f"couldn't parse labels: invalid name {name[:100]}")
 
         with self._lock:
             now_s = self._now_s()
             valid_streams, errors = _validate(streams, now_s)
             size = sum(map(_size_bytes, valid_streams))
-            if refusal := self._check_size(request.node, size, now_s):
+            if refusal := self._charge_or_refuse(request.node, size, now_s):
                 return refusal
             answer = self._store(valid_streams, errors)
 
@@ -91,19 +91,19 @@ class Loki:
             offered += [entry.line for entry in stream.entries]
         return replace(answer, offered=offered)
 
-    def _check_size(self, node: str, size: int, now_s: float) -> Reply | None:
-        """Return the refusal of a push that exceeds the node's rate or the ingester's limit."""
+    def _charge_or_refuse(self, node: str, size: int, now_s: float) -> Reply | None:
+        """Charge a push to the node's rate limit. Return a refusal if it exceeds any limit."""
         if not self._take_from_bucket(node, size, now_s):
             message = (
                 f"ingestion rate limit exceeded (limit: {RATE_BYTES_PER_S} bytes/sec) "
                 f"while attempting to ingest {size} bytes"
             )
             # A push above the burst can never pass.
-            return _text_answer(429, message, reason="batch-size" if size > BURST_BYTES else "429")
+            return _text_reply(429, message, reason="batch-size" if size > BURST_BYTES else "429")
 
         if size > INGESTER_BYTES_MAX:
             message = f"grpc: received message larger than max ({size} vs. {INGESTER_BYTES_MAX})"
-            return _text_answer(500, message, reason="batch-size")
+            return _text_reply(500, message, reason="batch-size")
         return None
 
     def _take_from_bucket(self, node: str, size: int, now_s: float) -> bool:
@@ -138,13 +138,13 @@ class Loki:
             self._newest_ns[labels] = newest_ns
 
         if has_too_many_streams:
-            return _text_answer(429, "maximum active stream limit exceeded", records, reason="429")
+            return _text_reply(429, "maximum active stream limit exceeded", records, reason="429")
         if errors:
-            return _text_answer(400, errors[0], records)
+            return _text_reply(400, errors[0], records)
         return Reply(204, records=records)
 
 
-def _text_answer(
+def _text_reply(
     status: int, text: str, records: list[bytes] | None = None, reason: str = ""
 ) -> Reply:
     body = f"{text}\n".encode(errors="replace")

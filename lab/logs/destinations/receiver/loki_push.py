@@ -28,7 +28,7 @@ class LokiEntry(NamedTuple):
 
     @property
     def metadata_bytes(self) -> int:
-        """Return the size of the metadata that counts against Loki's limits."""
+        """Return the metadata's size for Loki's limits, which leave out detected_level."""
         return sum(
             len(name) + len(value) for name, value in self.metadata if name != b"detected_level"
         )
@@ -82,7 +82,7 @@ def _as_text(value: Any) -> str:
 
 
 def _protobuf_streams(push: bytes) -> Iterator[LokiStream]:
-    """Read the streams, which are field 1 of a push. Each has labels (1) and entries (2)."""
+    """Read the streams in field 1 of a push. Each has labels in field 1 and entries in field 2."""
     for stream in protobuf.children(push, 1):
         labels = _parse_labels(_bytes_field(stream, 1).decode(errors="replace").strip())
         yield LokiStream(labels, [_protobuf_entry(entry) for entry in protobuf.children(stream, 2)])
@@ -98,7 +98,7 @@ def _parse_labels(text: str) -> Labels:
 
 
 def _protobuf_entry(entry: bytes) -> LokiEntry:
-    """Read an entry, which has a timestamp (1), a line (2) and pairs of metadata (3)."""
+    """Read an entry, whose fields are 1: the timestamp, 2: the line, 3: pairs of metadata."""
     fields = dict(protobuf.fields(entry))
     timestamp = fields.get(1, b"")
     line = fields.get(2, b"")

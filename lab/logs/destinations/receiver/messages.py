@@ -1,6 +1,6 @@
-"""Defines the requests and answers that the receiver's APIs exchange with its HTTP server.
+"""Defines the requests and replies that the receiver's APIs exchange with its HTTP server.
 
-Each API is a function from a `Request` to an `Reply`. The answer also says which *records* the API
+Each API is a function from a `Request` to a `Reply`. The reply also says which *records* the API
 has stored. A record is one log entry as the shipper sent it.
 """
 
@@ -25,7 +25,7 @@ class Request:
     Args:
         path: the path without its query.
         body: the body, which is decompressed before an API gets it.
-        sent_bytes: the size of the body as it was sent.
+        sent_bytes: the size of the body before decompression.
     """
 
     method: str
@@ -44,7 +44,7 @@ class Reply:
         records: the stored records, which the lab will count.
         rejected: the number of rejected requests or items by reason, such as {"batch-size": 1}.
         error: describes a rejection that the status does not show.
-        offered: all lines of the request, if its body does not show them.
+        offered: all lines of the request, also rejected ones. If empty, its body is searched.
     """
 
     status: int

@@ -14,7 +14,7 @@ from lab.logs.destinations.receiver.settings import UNKNOWN_NODE
 
 REJECTION_CHARACTERS_MAX = 600
 LINE_ID = re.compile(rb"line:([a-z0-9.-]{1,253}):[0-9]")
-"""Each line of the lab's writers has an id, line:POD:NUMBER. The group is the pod's name."""
+"""Each line that a test writes has an id, line:POD:NUMBER. The group is the pod's name."""
 
 
 class Observations:
@@ -22,14 +22,14 @@ class Observations:
 
     def __init__(self, output_count: int) -> None:
         self._rejection_counts: Counter[tuple[int, str, str]] = Counter()
-        self._first_rejections = [""] * output_count
+        self._first_rejections = [""] * output_count  # "" means that there was none yet.
         self._nodes_by_pod: list[dict[str, set[str]]] = [
             defaultdict(set) for _ in range(output_count)
         ]
         self._lock = threading.Lock()
 
     def note_sender(self, output: int, node: str, body: bytes) -> None:
-        """Note that a node has sent the lines in a body, even if the server drops the copies."""
+        """Note that a node has sent the lines in a body, even if they are dropped as duplicates."""
         if node in ("", UNKNOWN_NODE):
             return
 
@@ -45,7 +45,6 @@ class Observations:
                 self._first_rejections[output] = description.strip()[:REJECTION_CHARACTERS_MAX]
 
     def count_rejection(self, output: int, node: str, reason: str, count: int = 1) -> None:
-        """Add to the number of requests or items that were rejected for a reason."""
         with self._lock:
             self._rejection_counts[output, node, reason] += count
 

@@ -3,7 +3,7 @@
 Each output has its own indices, whose names end in its number, so two shippers share neither
 documents nor mappings. An index has one shard, which gives each write the next *sequence number*.
 After a write, the range of its numbers is queued as unread. When the lab asks for lines, the oldest
-range is searched, and its documents go to the spool.
+range is searched, and its documents go to the *spool*, the queue from which the lab reads.
 """
 
 import http.client
@@ -35,7 +35,7 @@ TIMEOUT_S = 300.0
 _INDEX_SETTINGS = {
     "number_of_shards": 1,
     "number_of_replicas": 0,
-    "refresh_interval": -1,
+    "refresh_interval": -1,  # `_fetch_new_documents` refreshes when it needs to.
     "translog.durability": "async",
 }
 _KEYWORD = {"type": "keyword", "ignore_above": 256, "index": False, "doc_values": False}
@@ -65,7 +65,7 @@ class _UnreadRange:
 
 
 class OpenSearch:
-    """Connects to OpenSearch at a port of the loopback address."""
+    """Talks to the OpenSearch in this pod. Each lock guards the attributes that follow it."""
 
     def __init__(self, port: int) -> None:
         self._port = port
@@ -157,15 +157,15 @@ class OpenSearch:
                 last_written = self._last_written[unread.index]
 
             try:
-                spool.add(unread.output, self._new_documents(unread, last_written))
+                spool.add(unread.output, self._fetch_new_documents(unread, last_written))
             except (OpenSearchFailed, BadRequest) as error:
                 with self._unread_lock:
                     self._unread.appendleft(unread)
                 raise OpenSearchFailed(str(error)) from error
             return bool(self._unread)
 
-    def _new_documents(self, unread: _UnreadRange, last_written: int) -> list[bytes]:
-        """Return the documents in a range, except those that only replace one with the same id."""
+    def _fetch_new_documents(self, unread: _UnreadRange, last_written: int) -> list[bytes]:
+        """Fetch the documents in a range. Remember their ids, and skip those seen before."""
         # A search finds only what was written before the last refresh.
         path = "/" + quote(unread.index, safe="")
         if self._last_refreshed.get(unread.index, -1) < unread.last:
@@ -181,8 +181,8 @@ class OpenSearch:
         search_path = f"{path}/_search?allow_partial_search_results=false"
         response = self._request("POST", search_path, to_json(search))
 
-        # Splitting is ten times as fast as parsing. No document has this text, because no shipper
-        # learns the index's real name.
+        # Splitting is ten times as fast as parsing. No document contains `hit_start`, because no
+        # shipper learns the index's real name.
         hit_start = f'{{"_index":"{unread.index}","_id":'.encode()
         documents = []
         for hit in response.split(hit_start)[1:]:

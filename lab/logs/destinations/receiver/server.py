@@ -1,8 +1,8 @@
-"""Runs the receiver. The only argument is the path of a JSON file with the `ReceiverSettings`.
+"""Runs the *receiver*, which takes the shippers' lines and keeps them until the lab counts them.
 
-One port serves the shippers' requests, which come through the proxy or the Collector, and another
-serves the lab. Two more threads talk to the proxy: one reads its log of rejections, and one tells
-it the faults that the lab has injected.
+One port serves the shippers' requests, which come through HAProxy or the Collector, and another
+serves the lab. Two more threads talk to that proxy: one reads its log of rejections, and one tells
+it the faults that the lab has injected. An `output` is the number of one output of a shipper.
 """
 
 # The pod has no Clock.
@@ -53,7 +53,7 @@ class Receiver:
         self._settings = settings
         self._spool = Spool()
         self._opensearch = OpenSearch(settings.ports["opensearch"])
-        self._opensearch_failure = ""
+        self._opensearch_failure = ""  # A failed write sets this message, and it stays.
         self.observations = Observations(len(settings.kinds))
 
         self._loki_apis: dict[int, Loki] = {}
@@ -123,7 +123,7 @@ class Receiver:
             return Reply(200, to_json({"rejections": self.observations.rejections()}))
 
         # After a server has failed, a count would blame the shipper, so the lab gets none.
-        if problem := self._stopped_server() or self._opensearch_failure:
+        if problem := self._probe_other_servers() or self._opensearch_failure:
             return Reply(503, to_json({"message": problem}))
 
         try:
@@ -145,8 +145,8 @@ class Receiver:
         }
         return Reply(200, to_json(page))
 
-    def _stopped_server(self) -> str | None:
-        """Say which other program of the pod is not running, or return None."""
+    def _probe_other_servers(self) -> str | None:
+        """Connect to the pod's other programs. Say which one is not running, or return None."""
         for name, port in self._settings.servers.items():
             try:
                 socket.create_connection((LOOPBACK, port), timeout=0.2).close()
@@ -280,11 +280,11 @@ def _follow_faults(settings: ReceiverSettings) -> NoReturn:
 def _set_proxy_fault(settings: ReceiverSettings, node: str, fault: str) -> None:
     with socket.create_connection((LOOPBACK, settings.ports["admin"])) as admin:
         admin.sendall(f"set map {settings.faults_map} {node} {fault}\n".encode())
-        admin.recv(1024)
+        admin.recv(1024)  # Wait until the proxy has answered.
 
 
 def main(settings_file: str) -> None:
-    """Serve until the process is killed."""
+    """Serve until the process is killed. The file has the `ReceiverSettings` as JSON."""
     settings = ReceiverSettings(**json.loads(Path(settings_file).read_text(encoding="utf-8")))
     receiver = Receiver(settings)
 

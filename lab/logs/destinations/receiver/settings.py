@@ -1,4 +1,4 @@
-"""Defines what the receiver and the lab's configs for the other programs must agree on.
+"""Defines what the receiver shares with the configs of HAProxy (the proxy) and the Collector.
 
 The lab writes the `ReceiverSettings` into a file of the pod. The proxy describes each request in
 three headers: the number of the output, the name of the sending node, and the *fault*, which tells

@@ -1,7 +1,7 @@
 """Keeps the records that the servers have stored until the lab has read them.
 
 The records of one request form a numbered *batch*. The lab asks for the batches after the last
-number that it has counted. Only that question deletes the earlier batches, so a lost answer loses
+number that it has counted. Only that request deletes the earlier batches, so a lost reply loses
 no line.
 """
 
@@ -16,7 +16,7 @@ import cramjam
 from lab.logs.destinations.receiver.observations import LINE_ID
 
 PAGE_BYTES = 8 * 2**20
-"""The lab counts this much in about 0.1 s, so it notices its time-out soon enough."""
+"""The lab counts a page of this size in about 0.1 s, and checks its time-out between pages."""
 SAMPLE_BYTES = 400
 """If no record of a batch has a line's id, this much of the first is kept for the error message."""
 
@@ -46,7 +46,7 @@ class Spool:
         self._lock = threading.Lock()
 
     def add(self, output: int, records: list[bytes]) -> None:
-        """Keep the records that have the id of a writer's line, or else a sample."""
+        """Keep the records with the id of a test's line. If none has one, keep a sample."""
         if not records:
             return
 
@@ -62,7 +62,7 @@ class Spool:
             self._batches.append(_Batch(number, output, len(kept), len(payload), compressed))
 
     def read(self, after: int) -> tuple[list[dict[str, Any]], bool]:
-        """Delete the batches up to `after`. Return a page of the next, and whether more follow."""
+        """Delete the batches up to `after`. Return a page of batches, and whether more follow."""
         with self._lock:
             while self._batches and self._batches[0].number <= after:
                 self._batches.popleft()
