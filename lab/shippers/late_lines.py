@@ -33,8 +33,8 @@ class Wait:
         at_most_s: after this, missing lines are lost unless some are still coming.
         retries_over_s: after this, a shipper that delivers new lines has none left to retry.
         pause_s: for this long, the shipper may send nothing without being stuck.
-        unlikely_pause_s: the longest pause that the config allows, if the wait does not cover it.
-            Random pauses can be that long.
+        unlikely_pause_s: the longest pause that the config allows, or 0 if the wait covers it.
+            A shipper that draws its pauses at random can pause that long.
         next_retry_s: after each late line, the next one can take this long, because a retry can
             fail while the backlog is sent.
     """
@@ -55,14 +55,14 @@ def plan_wait(
     """
     # A pause that doubles with each retry reaches about twice the outage.
     retry_pause_s = min(deployment.retry_pause_s, 2 * outage_s)
-    silent_s = max(retry_pause_s, _discovery_wait_s(scenario, deployment))
+    silence_s = max(retry_pause_s, _discovery_wait_s(scenario, deployment))
 
     after_outage_s = min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
     usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else after_outage_s
-    needed_s = max(USUAL_WAIT_S, usual_s, retry_pause_s + RETRY_MARGIN_S, silent_s)
+    needed_s = max(USUAL_WAIT_S, usual_s, retry_pause_s + RETRY_MARGIN_S, silence_s)
     at_most_s = deployment.flush_s + (asked_s or needed_s)
 
-    is_pause_unknown = outage_s and not deployment.retry_pause_s
+    is_pause_unknown = outage_s and not deployment.retry_pause_s  # 0 stands for unknown.
     if asked_s or is_pause_unknown:
         retries_over_s = at_most_s
     else:
@@ -73,7 +73,7 @@ def plan_wait(
     return Wait(
         at_most_s=at_most_s,
         retries_over_s=retries_over_s,
-        pause_s=silent_s,
+        pause_s=silence_s,
         unlikely_pause_s=deployment.retry_pause_s if can_pause_longer else 0.0,
         next_retry_s=0.0 if asked_s else min(retry_pause_s, OUTAGE_WAIT_S),
     )

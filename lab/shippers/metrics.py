@@ -1,4 +1,4 @@
-"""Reads a shipper's own metrics, to compare them with the lab's count.
+"""Reads a shipper's own metrics, to compare them with the lab's count of lost lines.
 
 The comparison tells a team whether its monitoring would have shown a loss. To add a program, add
 an entry to `METRICS`.
@@ -136,6 +136,7 @@ def _read_prometheus_line(line: str, names: tuple[str, ...]) -> Iterator[tuple[s
 
 
 def _shows_trouble(name: str, labels: Mapping[str, str]) -> bool:
+    """Return whether a series counts failures, and not routine messages or intended drops."""
     if name == _FLUENT_BIT_MESSAGES:
         return labels.get("message_type") in ("warn", "error")
     return labels.get("intentional") != "true"  # Vector marks what a filter has dropped.

@@ -14,8 +14,8 @@ from lab.logs.destinations.destination import Destination
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 FOREIGN_DUPLICATES_MIN = 3
-"""This many duplicates of each line point to other nodes. If all five shippers read a pod, a line
-has four, while a restart that sends the log again causes at most one."""
+"""With this many duplicates of each line, other nodes probably send it too. If all five nodes read
+a pod, a line has four duplicates, while a restart that sends the log again causes at most one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,15 +26,15 @@ class ShipperArrivals:
 
     @property
     def delivering(self) -> list[Output]:
-        """Return the outputs from which any line of the writers has arrived."""
+        """Return the outputs from which any line of a writer pod has arrived."""
         return [output for output, lines in self.by_output.items() if lines.seen]
 
     @property
     def counted(self) -> list[Output]:
         """Return the outputs that must deliver every line.
 
-        These are the outputs that deliver, and those that get the same lines by the config. Any
-        other output is taken to be meant for other pods. If none delivers, all are returned.
+        These are the outputs that deliver, and those to which the config routes the same lines.
+        Any other output is assumed to serve other pods. If none delivers, all are returned.
         """
         delivering = self.delivering
         if not delivering:
@@ -50,7 +50,7 @@ class ShipperArrivals:
         return min(numbers, default=0)
 
     def describe_other_senders(self, pods: Sequence[str], node: str) -> str:
-        """Return a clause that says that other nodes have sent lines of the pods on `node`, or "".
+        """Describe the lines of `pods` that a node other than `node` sent, or return "" if none.
 
         A shipper that reads logs through the Kubernetes API can do that.
         """

@@ -55,7 +55,7 @@ _TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
         "needs_speed": True,
     },
 }
-"""A history that stores no steps is from a version whose scenarios had these traits."""
+"""These fields of `PlannedScenario` are filled in, by name, for a history that stores no steps."""
 
 
 class _Stored(BaseModel):
@@ -142,19 +142,19 @@ class PlannedScenario(_Stored):
 
     @model_validator(mode="before")
     @classmethod
-    def _add_traits(cls, fields: Any) -> Any:
+    def _add_traits_if_no_steps(cls, fields: Any) -> Any:
         if isinstance(fields, dict) and "steps" not in fields:
             return _TRAITS_WITHOUT_STEPS.get(str(fields.get("name")), {}) | fields
         return fields
 
     @property
     def original(self) -> str:
-        """Return the name by which the user knows the scenario."""
+        """Return the scenario's name without a node's suffix: `outage` for `outage-node1`."""
         return self.copy_of or self.name
 
 
 class CostLimits(_Stored):
-    """Holds the limits on a shipper's cost. `burst` is a multiple of its CPU at rest."""
+    """Holds the limits on a shipper's cost. `burst` is its peak CPU divided by that at rest."""
 
     memory_bytes: PositiveInt | None = None
     disk_bytes: PositiveInt | None = None
@@ -186,7 +186,7 @@ class Plan(_Stored):
 
 
 class AddedRound(_Stored):
-    """Adds scenarios to the plan."""
+    """Adds a round that `--explore` has proposed to the plan."""
 
     scenarios: tuple[PlannedScenario, ...]
 
@@ -313,11 +313,11 @@ class Cost(_Stored):
 
 
 class Proof(_Stored):
-    """Says in a sentence what the lab observed, and whether that shows that the scenario happened.
+    """Records whether a scenario really happened to a shipper, and what the lab observed.
 
     Args:
         happened: whether the scenario happened.
-        evidence: the sentence, or a clause with the reason why the scenario does not apply.
+        evidence: a sentence with the observation, or if `applies` is false, a clause that says why.
         applies: false if the run itself showed that the scenario does not apply to the shipper.
         harm: what the shipper did wrong, apart from losing lines.
         repeats: how often the lines around a rejected one arrived again.
@@ -359,7 +359,7 @@ class ShipperOutcome(_Stored):
         silent_outputs: the outputs that got no line and are not counted, because the config may
             mean them for other pods.
         cost: the memory, disk and CPU that the shipper has used.
-        longer_pause_s: the config's longest pause between retries, if the lab has waited less.
+        longer_pause_s: the config's longest pause between retries, if the lab waited less, or 0.
     """
 
     count: Count

@@ -2,7 +2,7 @@
 
 The *testbed* runs the *writers*, which are pods that write numbered lines as their current `Order`
 says. It also restarts and observes the shippers. Scenarios reach the cluster through it, so tests
-can replace it with a fake.
+can replace it with a fake. Each writer keeps its number of written lines in a file, its *tally*.
 """
 
 import contextlib
@@ -38,7 +38,7 @@ from lab.shippers.output_arrivals import arrivals_by_shipper
 PODS_CACHE_S = 1.0
 """Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""
 USAGE_PODS_CACHE_S = 30.0
-"""A reading of the usage needs a new list only when a container has ended."""
+"""To read CPU and memory, an old list of pods will do, since only a restart changes the ids."""
 SCRAPE_TIMEOUT_S = 2.0
 SHELL_TIMEOUT_S = 30.0
 """A short script takes 0.1 s in an idle node, and many seconds on a saturated machine."""
@@ -47,10 +47,9 @@ ACCOUNT_TIMEOUT_S = 60.0
 
 _TALLY_FOLDER = "/var/lib/cascade-lab/tally"
 _SCRIPT_FOLDER = "/etc/line-writer"
-_retried = retry(
+_retry_if_unavailable = retry(
     retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True
 )
-"""This decorator makes up to three attempts while the cluster does not answer."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,23 +162,22 @@ class Testbed:
             self._await_service_account()
 
     def create_writer(self, node: str, pod: str) -> None:
-        """Create a pod that writes what `order` tells it."""
+        """Create a writer pod, which writes counted lines once it has an `Order`."""
         manifest = _writer_manifest(node, pod, self.writers, self._owner_uid)
         self._kube.create(f"{self._namespace_path}/pods", manifest)
 
-    @_retried
+    @_retry_if_unavailable
     def order(self, node: str, pod: str, order: Order) -> None:
         """Tell a pod what to write from now on."""
         self._cluster.nodes.write(node, f"{ORDERS_FOLDER}/{pod}", json.dumps(asdict(order)))
 
-    @_retried
+    @_retry_if_unavailable
     def delete_writer(self, pod: str) -> None:
         """Delete a pod, if it exists. The kubelet then removes its logs."""
         self._kube.delete(f"{self._namespace_path}/pods/{pod}")
 
-    @_retried
+    @_retry_if_unavailable
     def writer_pod(self, pod: str) -> WriterPod:
-        """Return the present state of a pod."""
         query = {"fieldSelector": f"metadata.name={pod}"}
         matches = self._kube.get(f"{self._namespace_path}/pods", query)["items"]
         if not matches:
@@ -189,14 +187,13 @@ class Testbed:
         restarts = sum(status.get("restartCount", 0) for status in statuses)
         return WriterPod(matches[0]["metadata"]["uid"], restarts)
 
-    @_retried
+    @_retry_if_unavailable
     def written(self) -> dict[str, int]:
-        """Return the lines that each pod has written, and its heartbeats under their own name."""
+        """Return the lines written so far by pod name. Heartbeats have that name with a suffix."""
         tallies = parse_tallies(self._cluster.nodes.read_counter_files())
         return {stream: tally.written_lines for stream, tally in tallies.items()}
 
     def log_files(self, node: str, pod: str) -> list[str]:
-        """Return the names of a pod's log files."""
         return self._shell(node, f"ls {self._log_folder(pod)} 2>/dev/null || true").split()
 
     def count_in_log(self, node: str, pod: str, pattern: str) -> int:
@@ -213,7 +210,7 @@ class Testbed:
     def shipper_pods(
         self, node: str, age_s_max: float = PODS_CACHE_S
     ) -> dict[str, list[ShipperPod]]:
-        """Return the pods of each shipper on a node, oldest first. An update has two or none."""
+        """Return the pods of each shipper on a node, oldest first: two or none during an update."""
         now_s = self._cluster.clock.now_s()
         if node not in self._pod_lists or now_s - self._pod_lists[node].at_s >= age_s_max:
             self._pod_lists[node] = _PodList(now_s, self._list_pods(node))
@@ -243,9 +240,8 @@ class Testbed:
         rolling_update = strategy.get("rollingUpdate") or {}
         return rolling_update.get("maxSurge") not in (None, 0, "0%")
 
-    @_retried
+    @_retry_if_unavailable
     def update_shipper(self, name: str, pod: ShipperPod) -> None:
-        """Start the update of one pod of a shipper."""
         if self.surges(name):
             # The controller then starts a new pod next to the one that looks outdated.
             outdated = {"controller-revision-hash": "outdated", "pod-template-generation": None}
@@ -254,7 +250,6 @@ class Testbed:
             self._kube.delete(self._pod_path(name, pod))
 
     def kill_shippers(self, node: str) -> None:
-        """Send SIGKILL to the processes of all shippers on a node."""
         self._cluster.nodes.kill_shippers([node])
 
     def discard_shippers(self, node: str) -> set[str]:
@@ -270,7 +265,7 @@ class Testbed:
         return uids
 
     def scrape(self, name: str, node: str, pod: ShipperPod) -> dict[str, float]:
-        """Return a shipper's own metrics, or nothing if it has none or does not answer."""
+        """Fetch a shipper's own metrics. The result is empty if it has none or does not answer."""
         deployment = self.deployments[name]
         port = deployment.metrics_port
         path = metrics_path(deployment.program)
@@ -312,7 +307,6 @@ class Testbed:
         return containers.pod_log_tail(self._kube, self.deployments[name], pod.name)
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
-        """Return the error for a shipper from which no line has arrived."""
         # Choose the output with the best clue: a rejection, or else an unreadable record.
         arrivals = max(
             self.arrivals[name].by_output.values(),
@@ -356,7 +350,7 @@ class Testbed:
     def _log_folder(self, pod: str) -> str:
         return f"/var/log/pods/{self.writers.namespace}_{pod}_*/{CONTAINER_NAME}"
 
-    @_retried
+    @_retry_if_unavailable
     def _list_pods(self, node: str) -> list[Object]:
         query = {"labelSelector": OWNER_LABEL, "fieldSelector": f"spec.nodeName={node}"}
         pods = self._kube.get("/api/v1/pods", query)["items"]
@@ -365,15 +359,13 @@ class Testbed:
     def _pod_path(self, name: str, pod: ShipperPod) -> str:
         return f"{NAMESPACES}/{self.deployments[name].workload.namespace}/pods/{pod.name}"
 
-    @_retried
+    @_retry_if_unavailable
     def _shell(self, node: str, script: str) -> str:
         return self._cluster.nodes.shell(node, script, timeout_s=SHELL_TIMEOUT_S)
 
 
 @dataclass(frozen=True, slots=True)
 class _PodList:
-    """Holds the shippers' pods on one node, as they were listed at `at_s`."""
-
     at_s: float
     pods: list[Object]
 

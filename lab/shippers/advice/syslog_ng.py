@@ -53,11 +53,11 @@ def _config_without_comments(deployment: Deployment) -> str:
 
 
 def _has_setting(config: str, key: str, value: str) -> bool:
-    """Return whether the config has a setting. A path or a value with a variable may differ."""
+    """Return whether the config has a setting. For a path or a variable, any value matches."""
     pattern = rf"(?<![\w./-]){re.escape(key)}[\s(]+[\"']?"
 
-    may_differ = "/" in value or "`" in value
-    if value and not may_differ:
+    accepts_any_value = "/" in value or "`" in value
+    if value and not accepts_any_value:
         # The value must end there, so that 1 does not match 10.
         pattern += re.escape(value.strip("\"'")) + r"(?![\w.])"
     return re.search(pattern, config, re.IGNORECASE) is not None

@@ -1,7 +1,8 @@
 """Finds the fixes that a shipper test stores in its plan, for the scorecard's advice.
 
-The scorecard is built from the history alone, without the user's files. So the fixes that
-`lab shipper fix` would consider are found before the test, and stored as text without secrets.
+A *fix* is a set of config edits against one cause of loss. The scorecard is built from the
+history alone, without the user's files. So the fixes that `lab shipper fix` would consider are
+found before the test, and stored as text without secrets.
 """
 
 from dataclasses import replace
@@ -35,7 +36,7 @@ def plan_advice(
     command = deployment.redact(_fix_command(request, source))
 
     try:
-        with overlaid({}) as files_read:
+        with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
             draft = read_input(source, helm, kubectl)
         config = read_config(draft, source)
         user_lines = read_user_lines(source, draft, files_read)
@@ -51,8 +52,8 @@ def plan_advice(
 
 def _fix_command(request: ShipperRequest, source: ShipperInput) -> str:
     """Return the `lab shipper fix` command for one input of the request."""
-    alone = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
-    return alone.command().replace("lab shipper test", "lab shipper fix", 1)
+    single = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
+    return single.command().replace("lab shipper test", "lab shipper fix", 1)
 
 
 def _planned_fix(

@@ -40,7 +40,7 @@ from lab.shippers.scenarios.table import arrange_rounds
 
 FLUSH_S_MAX = 1200.0
 """A test waits for a flush up to ten times, and must end within hours."""
-_STEP_LINES = 2
+_DOWNLOAD_LINES = 2
 """The plan leaves this many lines of the screen for the downloads of helm and kubectl."""
 _ERROR_LINES = 8
 """The plan leaves this many lines of the screen for an error."""
@@ -51,7 +51,7 @@ _PIPE_ARGUMENT = re.compile(r" (?:-|/dev/fd/\d+)(?: |$)")
 class PlannedTest:
     """Holds the checked inputs of a shipper test.
 
-    `advice` has the fixes by deployment. `command` is set if the test is part of another command.
+    `advice` is keyed by deployment name. `command` is empty, except in `lab shipper fix`.
     """
 
     request: ShipperRequest
@@ -67,7 +67,7 @@ class PlannedTest:
         return [scenario.name for scenario in self.selection.accepted]
 
     def search(self) -> Search | None:
-        """Return a new search, if the request explores."""
+        """Return a new search for `--explore`, or None without that option."""
         if not self.request.explore_minutes:
             return None
         return Search(self.request.seed, _app_node_count(), self.selection.accepted)
@@ -87,12 +87,12 @@ class PlannedTest:
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
         planned = [
-            (scenario, place)
-            for place, scenarios in enumerate(self.rounds, 1)
+            (scenario, round_number)
+            for round_number, scenarios in enumerate(self.rounds, 1)
             for scenario in scenarios
         ]
-        # The scorecard omits the scenarios of other destinations, unless the user has named them
-        # or expects them by default.
+        # A scenario that applies to no shipper gets round 0, so that the scorecard lists it as
+        # skipped. Those that only --thorough has selected are left out.
         for scenario in self.selection.not_applicable(self.deployments):
             is_named = scenario in self.selection.named
             if is_named or scenario.selection != "thorough":
@@ -106,7 +106,7 @@ class PlannedTest:
 
         return Plan(
             shippers=tuple(shippers),
-            scenarios=tuple(scenario.planned(place) for scenario, place in planned),
+            scenarios=tuple(scenario.planned(round_number) for scenario, round_number in planned),
             accepted=tuple(self.accepted),
             duplicates_max=self.request.max_duplicates,
             limits=self.request.limits(),
@@ -140,8 +140,8 @@ class PlannedTest:
         rows = []
         if self.rounds:
             rows.append(PlanRow("Scenarios", self._describe_scenarios()))
-        for place, scenarios in enumerate(self.rounds, 1):
-            rows.append(PlanRow(f"Round {place}", self._describe_round(scenarios)))
+        for round_number, scenarios in enumerate(self.rounds, 1):
+            rows.append(PlanRow(f"Round {round_number}", self._describe_round(scenarios)))
 
         names_by_reason: dict[str, list[str]] = {}
         for scenario in self.selection.not_applicable(self.deployments):
@@ -217,11 +217,11 @@ class PlannedTest:
 def plan_shipper_test(
     request: ShipperRequest, console: LabConsole, *, dry_run: bool = False
 ) -> PlannedTest:
-    """Read the inputs, arrange the scenarios, check that each image can be had, and print the plan.
+    """Read the inputs, arrange the scenarios, check that the images exist, and print the plan.
 
     Raises:
         Refused: an option or an input has a mistake, the inputs cannot run side by side, or an
-            image cannot be had.
+            image is not available.
     """
     test = _load_and_plan(request, console)
     try:
@@ -233,13 +233,13 @@ def plan_shipper_test(
         raise
 
     ending = next_command(test, console.columns) if dry_run else []
-    height = LINES - _STEP_LINES - len(ending)
+    height = LINES - _DOWNLOAD_LINES - len(ending)
     console.line(*test.lines(console, height, image_rows(image_lines)), *ending)
     return replace(test, deployments=deployments)
 
 
 def image_rows(lines: Sequence[str]) -> list[PlanRow]:
-    """Return what the check of the images has found as rows of the plan."""
+    """Turn the lines of the image check, each a padded label and a text, into rows of the plan."""
     rows = []
     for line in lines:
         label = "Unchecked" if line.startswith("Unchecked") else "Image"

@@ -19,12 +19,13 @@ from lab.logs.inputs.draft import dns_label
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.shippers.results import CostLimits
 
+WAIT_S_MIN = 10
 WAIT_S_MAX = 2400.0
-"""Fluent Bit's pause between retries grows to 2,000 s."""
+"""The longest `--wait` covers Fluent Bit's pause between retries, which grows to 2,000 s."""
 EXPLORE_MINUTES_MAX = 240
 _LIST_FIELDS = ("scenarios", "accept", "variants")
 _OPTIONS_BY_FIELD = {"set_values": "--set", "skip_init_containers": "--skip-init-container"}
-"""The option of any other field of `ShipperInput` has the field's name."""
+"""These fields of `ShipperInput` differ in name from their command-line options."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,8 +75,8 @@ class ShipperRequest:
             advice = "name a chart, manifests or a config file"
             raise Refused("test a shipper", "no input is given", advice)
 
-        if self.wait_s is not None and not 10 <= self.wait_s <= WAIT_S_MAX:
-            cause = f"the wait must be from 10 to {WAIT_S_MAX:g} s"
+        if self.wait_s is not None and not WAIT_S_MIN <= self.wait_s <= WAIT_S_MAX:
+            cause = f"the wait must be from {WAIT_S_MIN} to {WAIT_S_MAX:g} s"
             raise Refused(f"wait {self.wait_s:g} s for late lines", cause, "--wait 120")
 
         if self.max_duplicates is not None and not _is_whole_number(self.max_duplicates):
@@ -104,7 +105,6 @@ class ShipperRequest:
         self.limits()  # Refuse a size that cannot be parsed.
 
     def limits(self) -> CostLimits:
-        """Return the limits on a shipper's memory, disk and CPU burst."""
         return CostLimits(
             memory_bytes=parse_bytes("--max-memory", self.max_memory),
             disk_bytes=parse_bytes("--max-disk", self.max_disk),
@@ -113,7 +113,7 @@ class ShipperRequest:
 
     @classmethod
     def of(cls, *inputs: str | Path | ShipperInput, **options: Any) -> "ShipperRequest":
-        """Return a Python caller's request. An input may be a path, and a list a single name."""
+        """Build a request from Python, with paths as inputs and single names in place of lists."""
         for name in _LIST_FIELDS:
             if isinstance(options.get(name), str | Path):
                 options[name] = [options[name]]

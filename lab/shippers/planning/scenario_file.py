@@ -25,9 +25,10 @@ FILE_BYTES_MAX = 64_000
 STEPS_MAX = 100
 DURATION_S_MAX = 3600.0
 
+_ECHO_CHARS_MAX = 60  # An error message repeats at most this much of the user's text.
 _FIELDS = ("name", "title", "nodes", "steps")
 _NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,38}[a-z0-9])?")
-"""The name becomes a part of the names of pods."""
+"""A scenario's name must be a short DNS label, because it becomes a part of its pods' names."""
 _EXAMPLE = "for an example: lab shipper scenarios flapping"
 
 
@@ -42,47 +43,49 @@ def read_scenario_file(path: str) -> Scenario:
     Raises:
         Refused: the file cannot be read, or has a mistake.
     """
-    tried = f"read the scenario {path}"
-    fields = _read_fields(path, tried)
+    action = f"read the scenario {path}"
+    fields = _read_fields(path, action)
 
     default_name = re.sub(r"[^a-z0-9]+", "-", Path(path).stem.lower()).strip("-")
     try:
         return _parse_scenario(fields, default_name)
     except ValueError as error:
         advice = f"{_EXAMPLE}; for the steps: lab shipper scenarios --steps"
-        raise Refused(tried, str(error), advice) from None
+        raise Refused(action, str(error), advice) from None
 
 
-def _read_fields(path: str, tried: str) -> dict[str, Any]:
+def _read_fields(path: str, action: str) -> dict[str, Any]:
     try:
         with expand_user(path).open("rb") as file:
             raw = file.read(FILE_BYTES_MAX + 1)
     except (OSError, ValueError) as error:
         cause = getattr(error, "strerror", None) or str(error)
-        raise Refused(tried, cause, "check the path") from error
+        raise Refused(action, cause, "check the path") from error
     if len(raw) > FILE_BYTES_MAX:
-        raise Refused(tried, f"it has more than {FILE_BYTES_MAX:,} bytes", _EXAMPLE)
+        raise Refused(action, f"it has more than {FILE_BYTES_MAX:,} bytes", _EXAMPLE)
 
     try:
-        tree = parse_fields(decode_text(raw, tried), tried)
+        tree = parse_fields(decode_text(raw, action), action)
         return _normalize_keys(to_plain_data(tree))
     except Refused as error:
         # The parser is that of experiments, and its messages speak of them.
         cause = error.cause.replace("an experiment", "a scenario")
-        raise Refused(tried, cause, error.next_step.replace(EXAMPLE_HINT, _EXAMPLE)) from None
+        raise Refused(action, cause, error.next_step.replace(EXAMPLE_HINT, _EXAMPLE)) from None
     except RecursionError:
-        raise Refused(tried, "an alias contains itself", _EXAMPLE) from None
+        raise Refused(action, "an alias contains itself", _EXAMPLE) from None
 
 
 def _parse_scenario(fields: dict[str, Any], default_name: str) -> Scenario:
-    """Return the scenario with these fields. A mistake raises `ValueError` with its cause."""
+    """Build the scenario. A mistake raises `ValueError`, whose text is shown to the user."""
     for key in fields:
         if key not in _FIELDS:
             raise ValueError(f"it has the field {key!r}, and the fields are {', '.join(_FIELDS)}")
 
     name = str(fields.get("name") or default_name).strip().lower()
     if not _NAME.fullmatch(name):
-        raise ValueError(f"the name {name[:60]!r} must have up to 40 letters, digits and hyphens")
+        raise ValueError(
+            f"the name {name[:_ECHO_CHARS_MAX]!r} must have up to 40 letters, digits and hyphens"
+        )
 
     nodes = str(fields.get("nodes") or 1).strip().lower()
     if nodes not in ("1", "all"):
@@ -130,7 +133,7 @@ def _parse_step(number: int, entry: object) -> Step:
     name = name.strip().lower().replace("_", "-")
     step_class = STEPS.get(name)
     if step_class is None:
-        cause = f"step {number}: there is no step {name[:60]!r}"
+        cause = f"step {number}: there is no step {name[:_ECHO_CHARS_MAX]!r}"
         if similar := get_close_matches(name, STEPS, 1):
             cause += f"; did you mean {similar[0]}?"
         raise ValueError(cause)
@@ -148,7 +151,7 @@ def _first_mistake(error: ValidationError, step_class: type[Step]) -> str:
     else:
         problem = mistake["msg"][:1].lower() + mistake["msg"][1:]
 
-    field = str(mistake["loc"][0])[:60]
+    field = str(mistake["loc"][0])[:_ECHO_CHARS_MAX]
     return f"field {field!r}: {problem}"
 
 

@@ -21,7 +21,8 @@ from lab.shippers.scenarios.table import CONTROL, SCENARIOS, find_scenarios, sce
 class ScenarioSelection:
     """Holds the scenarios that a request selects.
 
-    `named` has only those of `--scenario`. Losses in the `accepted` ones do not fail the test.
+    `scenarios` has all of them, and `named` only those given with `--scenario`. A loss in one of
+    the `accepted` scenarios does not fail the test.
     """
 
     request: ShipperRequest
@@ -50,7 +51,6 @@ class ScenarioSelection:
         return scenarios
 
     def not_applicable(self, deployments: Sequence[Deployment]) -> list[Scenario]:
-        """Return the selected scenarios that apply to no shipper."""
         return [scenario for scenario in self.scenarios if not _applies(scenario, deployments)]
 
     def untried(self, deployments: Sequence[Deployment]) -> list[Scenario]:

@@ -72,8 +72,8 @@ def fitted_rows(rows: Sequence[PlanRow], columns: int, height: int) -> list[str]
 def _indexes_by_importance(rows: Sequence[PlanRow]) -> list[int]:
     """Return the indexes of the rows that have a rank, the most important first.
 
-    Within a rank, each shipper's first row of a label comes before any shipper's second row. So
-    each shipper gets its first warning. Its further warnings all count as second rows.
+    Within a rank, the shippers take turns, so each shows its first warning before any shows a
+    second. All further warnings share the second turn, and so keep their original order.
     """
     sort_keys = {}
     rows_by_label = Counter[str]()
@@ -82,11 +82,11 @@ def _indexes_by_importance(rows: Sequence[PlanRow]) -> list[int]:
             rows_by_label.clear()
         rows_by_label[row.label] += 1
 
-        position = rows_by_label[row.label]
+        turn = rows_by_label[row.label]
         if row.label == "Warnings":
-            position = min(position, 2)
+            turn = min(turn, 2)
         if row.label in _RANKS:
-            sort_keys[index] = (_RANKS[row.label], position)
+            sort_keys[index] = (_RANKS[row.label], turn)
     return sorted(sort_keys, key=lambda index: sort_keys[index])
 
 

@@ -29,8 +29,8 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
     ("vlagent", "json"): "with faults",
     ("Alloy", "loki"): "with faults",
 }
-"""A program is listed by its name in sentences, or else by the last part of its image's name. After
-a run on a cluster, add its pair."""
+"""A key has the program's display name (or else the last part of its image's name) and the kind of
+its output. Add a pair once it has run on a cluster."""
 
 
 def untried_sentences(deployment: Deployment) -> list[str]:

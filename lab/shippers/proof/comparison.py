@@ -1,7 +1,7 @@
 """Reads the folder of `lab shipper fix`, and puts the original deployment beside the patched one.
 
 The folder has fix.json and a subfolder for each test. The *deciding* test is the one from which
-the patch was chosen.
+the patch was chosen. A later *busy* test may check that patch on a node with many writing pods.
 """
 
 from collections.abc import Iterator
@@ -41,7 +41,7 @@ class Comparison:
         test: the deciding test, or None if the result names none.
         sides: the verdict on the original deployment and, if it ran, on the patched one. They are
             named `original` and `patched`.
-        busy_test: the test on a busy node, if it is another one. The verdicts include it.
+        busy_test: the busy test, if one ran. Its verdicts are already merged into `sides`.
     """
 
     folder: Path
@@ -52,19 +52,17 @@ class Comparison:
 
     @property
     def has_patch(self) -> bool:
-        """Return whether a patch is offered."""
         result = self.result
         return bool(result.diff) and result.outcome in OUTCOMES_WITH_PATCH and not result.worse
 
     @property
     def changed_lines(self) -> list[tuple[LineKind, str]]:
-        """Return the added and the removed lines of the patch."""
         lines = diff_lines(self.result.diff)
         return [(kind, line) for kind, line in lines if kind in ("added", "removed")]
 
     @property
     def hidden_settings(self) -> tuple[str, ...]:
-        """Return the changed settings if the diff does not show them well, and else none."""
+        """Return the changed settings if new files or copied lines bury them in the diff, or ()."""
         has_new_file = "\nnew file mode " in self.result.diff
         is_mostly_copied = len(self.changed_lines) > 2 * len(self.result.settings)
         return self.result.settings if has_new_file or is_mostly_copied else ()

@@ -18,7 +18,7 @@ from lab.shippers.template import render_template
 
 
 def render_fix_page(comparison: Comparison) -> str:
-    """Render the page deterministically."""
+    """Return the HTML page. The same result always gives the same bytes."""
     result = comparison.result
     tests = [result.test, result.busy_test]
     for fix in result.fixes:
@@ -53,6 +53,7 @@ def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[dict[str, 
 
 
 def _with_scenarios_of(test: ShipperTest, side: ShipperVerdict) -> ShipperVerdict:
+    """Reduce a verdict that merges two tests to the scenarios of one, in that test's order."""
     by_name = {verdict.scenario: verdict for verdict in side.scenarios}
     verdicts = [by_name[scenario.name] for scenario in test.plan.scenarios]
     return side.model_copy(update={"scenarios": verdicts})

@@ -1,5 +1,6 @@
 """Compares versions of a shipper that ran side by side, and decides which fixes go into its patch.
 
+A *fix* is a set of config edits, and a *version* is the user's deployment with some of the fixes.
 The first test runs the original, a version with all fixes, and one without each fix. Two versions
 that differ in one fix alone are a *pair*. A fix is proven if a pair lost less with it, and if it
 made no scenario worse than in the original. A second test can add each unproven fix to the proven
@@ -16,7 +17,7 @@ from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerd
 
 LOSS_RATIO_MIN = 1.25
 LOSS_LINES_MIN = 25
-"""Of two losses, one is larger only above both margins, because the time of a restart varies."""
+"""A loss counts as larger only if it exceeds both margins, because the time of a restart varies."""
 REPEATS_MIN = 3
 """A patch does harm if the lines around a rejected one arrive again this often.
 
@@ -54,14 +55,14 @@ class FixEvidence:
     harm: dict[str, list[str]] = field(default_factory=dict)
 
     def add(self, test: str, card: Scorecard, versions: Versions, fixes: Sequence[Fix]) -> None:
-        """Compare all versions of a test that differ in one fix alone."""
+        """Add what a test shows, by comparing its versions that differ in one fix alone."""
         verdicts = {shipper.name: shipper for shipper in card.shippers}
         worse = {name: worse_scenarios(verdicts[name], verdicts[ORIGINAL]) for name in verdicts}
 
         for fix in fixes:
             pairs = self.pairs.setdefault(fix.name, [])
             harm = self.harm.setdefault(fix.name, [])
-            holders = [name for name in versions if fix.name in versions[name]]
+            versions_with_fix = [name for name in versions if fix.name in versions[name]]
 
             for with_fix, without_fix in _versions_differing_in(fix.name, versions):
                 known = {pair.scenario for pair in pairs}
@@ -69,7 +70,7 @@ class FixEvidence:
                 pairs += [pair for pair in helped if pair.scenario not in known]
 
                 for scenario in worse[with_fix]:
-                    is_always_worse = all(scenario in worse[name] for name in holders)
+                    is_always_worse = all(scenario in worse[name] for name in versions_with_fix)
                     if is_always_worse and scenario not in worse[without_fix]:
                         harm.append(scenario)
 
@@ -87,7 +88,7 @@ def first_versions(fixes: Sequence[Fix]) -> Versions:
 
 
 def second_versions(fixes: Sequence[Fix], evidence: FixEvidence) -> Versions:
-    """Return the original, the version with the proven fixes, and that with each harmless other.
+    """Return the original, the proven fixes together, and those plus each harmless unproven fix.
 
     Two fixes that prevent the same loss each look needless while the other is there.
     """
@@ -119,7 +120,7 @@ def worse_scenarios(patched: ShipperVerdict, original: ShipperVerdict) -> list[s
 
 
 def with_busy_node(verdict: ShipperVerdict, busy: ShipperVerdict) -> ShipperVerdict:
-    """Merge a version's last test into its verdict. Later scenarios and higher costs prevail."""
+    """Merge the test on a busy node into a verdict. Its scenarios win, as do higher costs."""
     latest = {scenario.scenario: scenario for scenario in (*verdict.scenarios, *busy.scenarios)}
     scenarios = list(latest.values())
 
@@ -137,7 +138,7 @@ def with_busy_node(verdict: ShipperVerdict, busy: ShipperVerdict) -> ShipperVerd
 
 
 def judge_patch(patched: ShipperVerdict, original: ShipperVerdict) -> PatchVerdict:
-    """Decide whether the patch is offered. Both verdicts are the same if no fix was proven."""
+    """Decide whether the patch is offered. If no fix was proven, `patched` is the original."""
     if original.outcome in ("passed", "accepted", "skipped"):
         return PatchVerdict("no loss", "The original passes these scenarios.")
 
@@ -184,9 +185,9 @@ def _pairs_with_effect(
     test: str, fix: Fix, with_fix: ShipperVerdict, without_fix: ShipperVerdict
 ) -> Iterator[Pair]:
     for better, worse in zip(with_fix.scenarios, without_fix.scenarios, strict=True):
-        is_claimed = (worse.copy_of or worse.scenario) in fix.scenarios
-        has_helped = _loses_more(worse, better) or _harms_alone(worse, better)
-        is_valid = is_claimed and better.happened and worse.happened
+        is_target_of_fix = (worse.copy_of or worse.scenario) in fix.scenarios
+        has_helped = _loses_more(worse, better) or _only_first_does_harm(worse, better)
+        is_valid = is_target_of_fix and better.happened and worse.happened
         if is_valid and has_helped and better.count and worse.count:
             yield Pair(
                 scenario=worse.scenario,
@@ -206,14 +207,14 @@ def _is_worse(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
         return True
     if new.outcome != "failed":
         return False
-    return old.outcome == "passed" or _loses_more(new, old) or _harms_alone(new, old)
+    return old.outcome == "passed" or _loses_more(new, old) or _only_first_does_harm(new, old)
 
 
 def _is_undecided(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
     return new.outcome == "unknown" and not (new.happened and _loses_more(old, new))
 
 
-def _harms_alone(verdict: ScenarioVerdict, rival: ScenarioVerdict) -> bool:
+def _only_first_does_harm(verdict: ScenarioVerdict, rival: ScenarioVerdict) -> bool:
     return bool(verdict.harm) and not rival.harm
 
 

@@ -1,6 +1,7 @@
 """Finds the fixes that `lab shipper fix` will try, and checks that they can be written.
 
-This needs no cluster. The plan then makes each test that `run` asks for, and at last the patch.
+A *fix* is a set of config edits, and a *version* is the user's deployment with some of the fixes.
+Planning needs no cluster. `FixPlan` later builds each test that `run` asks for, and the patch.
 """
 
 from collections.abc import Callable, Collection, Sequence
@@ -49,10 +50,10 @@ class FixPlan:
         original: the input as `lab shipper test` would install it.
         fixes: the fixes for the chosen scenarios, or for those that the stored test has failed.
         selection: the scenarios in which all versions run.
-        stored_name: the deployment's name in the stored test.
+        stored_name: the deployment's name in the test of `--from`, or "" without that option.
         helm: returns the path of helm.
         kubectl: returns the path of kubectl.
-        find: returns all fixes for a rendering of the input, on the user's terms.
+        find: returns all fixes for a config, with the user's options such as `--allow` applied.
     """
 
     request: FixRequest
@@ -77,18 +78,18 @@ class FixPlan:
 
     @property
     def has_busy_test(self) -> bool:
-        """Return whether the patch meets a busy node in a test of its own.
+        """Return whether the scenario `busy-node` runs in a separate last test.
 
-        All versions together would use up a small machine in that scenario.
+        With all versions side by side, that scenario would overload a small machine.
         """
         test = self.request.test
-        has_few_scenarios = test.scenarios and not test.thorough and not self.request.stored
-        if test.quick or has_few_scenarios:
+        names_its_scenarios = test.scenarios and not test.thorough and not self.request.stored
+        if test.quick or names_its_scenarios:
             return False
         return BUSY_NODE not in self.selection.scenarios
 
     def has_cpu_limit(self) -> bool | None:
-        """Return whether the shipper's container has a CPU limit, or None without a pod."""
+        """Return whether the shipper's container has a CPU limit, or None for a config file."""
         container = read_config(self.draft, self.request.source).container
         if self.draft.kind == "config":
             return None
@@ -98,13 +99,13 @@ class FixPlan:
         return bool(limits.get("cpu"))
 
     def version_note(self, fixes: Sequence[Fix]) -> str:
-        """Say which version these fixes need, unless the lab runs the one that the user deploys."""
+        """Name the program version that the fixes need, unless the lab runs the user's version."""
         config = read_config(self.draft, self.request.source)
         image = self.request.source.image or config.image or self.original.images[0]
         return version_note(config, fixes, self.original.stand_in_images.get(image, image))
 
     def patch(self, fixes: Sequence[Fix]) -> Patch:
-        """Return the patch with these fixes.
+        """Read the user's files again, and return the patch with these fixes.
 
         Raises:
             Refused: the files cannot express it, it depends on a guessed name, or the files have
@@ -148,7 +149,7 @@ class FixPlan:
         edited = apply_edits(self.draft, source, edits)
         version = self._adapt(separate_copy(edited, source, name))
 
-        # Only the original's images were checked, so a version takes over their stand-ins.
+        # Only the original's images were checked, so a version reuses their replacement images.
         stand_ins = self.original.stand_in_images
         notes = dict.fromkeys(version.substitutions)
         for note in self.original.substitutions:
@@ -178,7 +179,7 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     source = request.source
     helm = partial(ensure_helm, console)
     kubectl = partial(ensure_kubectl, console)
-    with overlaid({}) as files_read:
+    with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
         draft = read_input(source, helm, kubectl)
     original = adapt_draft(copy_draft(draft), source, writers=request.test.writers)
     if original.program not in PATCHED_PROGRAMS:
@@ -222,11 +223,11 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
         rows.append(PlanRow("Last test", f"{scenario}, with the original and the patch"))
     plan.test_of(first_versions(plan.candidates))  # This refuses a version that cannot be tested.
 
-    shown = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
+    plan_screen = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
     if dry_run:
-        shown.print_dry_run(console, patch, plan.version_note(plan.candidates))
+        plan_screen.print_dry_run(console, patch, plan.version_note(plan.candidates))
     else:
-        shown.print_plan(console)
+        plan_screen.print_plan(console)
     return plan
 
 

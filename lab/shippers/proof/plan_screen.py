@@ -1,6 +1,7 @@
 """Lays out the plan of `lab shipper fix`.
 
-A dry run also shows the unproven diff, and fits on one screen unless it is verbose.
+The plan lists each *fix*, which is a set of config edits, and whether it will be tried. A dry run
+also shows the diff before any test has proven it, and fits on one screen unless it is verbose.
 """
 
 from collections.abc import Sequence
@@ -44,10 +45,10 @@ class PlanScreen:
     """Holds what the plan of a fix shows.
 
     Args:
-        request: the arguments.
+        request: the options of `lab shipper fix`.
         test: the scenarios, with the original as their only deployment.
         fixes: all fixes for these scenarios, also those that are not tried.
-        further: the rows that follow those of the test.
+        further: extra rows, such as those on the images, which follow the test's rows.
         config: the shipper as the user deploys it.
     """
 
@@ -98,7 +99,7 @@ class PlanScreen:
 
     def _note_lines(self, console: LabConsole, sentences: list[str]) -> list[str]:
         notes = [sentence for sentence in sentences if sentence]
-        untested = untested_of(self._labelled(_TO_TRY))
+        untested = untested_of(self._fixes_under(_TO_TRY))
         if untested:
             notes.append("Untested edits, which are not in the patch:")
             notes += [f"  {edit}" for edit in untested]
@@ -109,17 +110,17 @@ class PlanScreen:
     def _why_no_patch(self) -> str:
         """Return the answer if no fix can be tried, with a sentence for each reason."""
         reasons = []
-        if too_old := self._labelled(_TOO_OLD):
+        if too_old := self._fixes_under(_TOO_OLD):
             reasons.append(self._describe_old_image(too_old))
-        if refused := self._labelled(_NOT_ALLOWED):
+        if refused := self._fixes_under(_NOT_ALLOWED):
             choices = dict.fromkeys(choice for fix in refused for choice in fix.choices)
             reasons.append(f"To try {_names(refused)}, add --allow {','.join(choices)}.")
-        if manual := self._labelled(_BY_HAND):
+        if manual := self._fixes_under(_BY_HAND):
             reasons.append(f"You must make the change for {_names(manual)} by hand.")
 
         if not reasons:
             reasons.append("The config has all settings that the lab knows for these scenarios.")
-            if unfixable := self._labelled(_NO_SETTING):
+            if unfixable := self._fixes_under(_NO_SETTING):
                 reasons.append(f"No setting prevents {_names(unfixable)}.")
         return " ".join(["There is no patch to try.", *reasons])
 
@@ -136,7 +137,7 @@ class PlanScreen:
         """Return the fixes, grouped by whether they are tried."""
         rows = []
         for label in (_TO_TRY, _NOT_ALLOWED, _TOO_OLD, _BY_HAND, _NO_SETTING):
-            fixes = self._labelled(label)
+            fixes = self._fixes_under(label)
             if console.verbose:
                 texts = [f"{_title(fix, label)}: {fix.cause} {fix.note}".rstrip() for fix in fixes]
             elif label == _BY_HAND:
@@ -146,7 +147,7 @@ class PlanScreen:
             rows += [PlanRow(label, self._redact(text)) for text in texts if text]
         return wrapped_rows(rows, console.columns)
 
-    def _labelled(self, label: str) -> list[Fix]:
+    def _fixes_under(self, label: str) -> list[Fix]:
         return [fix for fix in self.fixes if self._label_of(fix) == label]
 
     def _label_of(self, fix: Fix) -> str:

@@ -1,6 +1,7 @@
 """Defines what `lab shipper fix` asks for.
 
-Some fixes have a cost that the user must accept with `--allow`. Each such cost is a *choice*.
+A *fix* is a set of config edits against one cause of loss. Some fixes have a drawback that the user
+must accept with `--allow`. Each such drawback is a *choice*.
 """
 
 import shlex
@@ -18,7 +19,7 @@ DEFAULT_RATE = "100KB"
 
 @dataclass(frozen=True, slots=True)
 class FixRequest:
-    """Holds the arguments of a fix.
+    """Holds the arguments of `lab shipper fix`.
 
     Args:
         test: the one input, and the scenarios and limits of its tests.
@@ -46,11 +47,9 @@ class FixRequest:
 
     @property
     def source(self) -> ShipperInput:
-        """Return the input that is to be patched."""
         return self.test.inputs[0]
 
     def choices(self) -> list[Choice]:
-        """Return the choices that the user accepts."""
         names = []
         for text in self.allow:
             names += [name.strip().lower() for name in text.split(",")]
@@ -65,11 +64,10 @@ class FixRequest:
         return [choice for choice in CHOICES if choice in names]
 
     def allows(self, fix: Fix) -> bool:
-        """Return whether the user accepts all costs of a fix."""
+        """Return whether the user accepts all drawbacks of a fix."""
         return set(fix.choices) <= set(self.choices())
 
     def rate_bytes_per_s(self) -> int:
-        """Return the rate as a number."""
         return parse_bytes("--rate", self.rate.strip().removesuffix("/s")) or 1
 
     def command(self) -> str:

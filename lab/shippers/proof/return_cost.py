@@ -14,9 +14,9 @@ OUTAGE_S = 3600.0
 LINE_BYTES = 280
 """This is the average size of the lines in the scenario `backlog`."""
 BACKLOG_LINES_MIN = 20_000
-"""A shipper sends a smaller backlog within its pause between two retries, which shows no speed."""
+"""A smaller backlog shows no speed, because sending it takes less than a pause between retries."""
 SPEED_WINDOW_S = 3.0
-"""The CPU burst is measured over the same time."""
+"""The speed is averaged over this time, which is also the window of the CPU burst."""
 
 _Arrivals = Sequence[tuple[float, int]]
 """These are times in seconds, each with the lines that had arrived by then."""
@@ -39,14 +39,14 @@ class ReturnCost:
     lines_per_s: float | None
 
     def burst_s(self, rate_bytes_per_s: float) -> float | None:
-        """Return how long an hour's lines take while new ones come, or None if that never ends."""
+        """Return the time to catch up after `OUTAGE_S`, or None without a high enough speed."""
         new_per_s = rate_bytes_per_s / LINE_BYTES
         spare_per_s = (self.lines_per_s or 0.0) - new_per_s
         return OUTAGE_S * new_per_s / spare_per_s if spare_per_s > 0 else None
 
 
 def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost | None:
-    """Return the cost of these two shippers, or None if the test measured it after no outage."""
+    """Return the cost for the two named shippers, or None if no outage has a burst for both."""
     candidates = []
     for scenario, result in test.results.items():
         marks = [mark for mark in test.marks if scenario in mark.scenarios]

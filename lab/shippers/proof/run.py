@@ -1,8 +1,8 @@
 """Runs the tests of `lab shipper fix`, and stores the patch that they prove.
 
-There are up to three tests. The first runs versions with and without each fix. If it leaves
-doubts, a second runs the fixes that helped. A last test puts the patch on a busy node. `pairs`
-explains how the versions are compared.
+A *fix* is a set of config edits, and a *version* is the user's deployment with some of the fixes.
+The first of up to three tests runs versions with and without each fix. If it proves no patch, a
+second runs the fixes that helped. The last puts the patch on a busy node. See also `pairs`.
 """
 
 import json
@@ -46,7 +46,7 @@ FIRST_TEST = "test-1"
 SECOND_TEST = "test-2"
 BUSY_TEST = "test-busy"
 _FIELDS_NOT_TO_SET = {"path", "values", "version", "set_values", "destination"}
-"""The other fields of an input have no option in `lab edge`, so they are passed with `--set`.
+"""All other fields of an input lack an option in `lab edge`, so `edge_command` uses `--set`.
 
 The user's own values of `--set` are never stored, since they can be secrets.
 """
@@ -65,14 +65,14 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
             card = judge_folder(folder / FIRST_TEST).scorecard
             original = _verdict_of(card, plan.stored_name)
             tried = _tried_fixes(plan, frozenset(), FixEvidence())
-            result = _result(plan, FIRST_TEST, original, original, tried)
+            result = _judged_result(plan, FIRST_TEST, original, original, tried)
         else:
-            result = _prove(plan, folder, console)
+            result = _run_tests_and_patch(plan, folder, console)
         write_atomically(folder / RESULT_FILE, result.model_dump_json(indent=2) + "\n")
     return folder
 
 
-def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
+def _run_tests_and_patch(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     evidence = FixEvidence()
     test = FIRST_TEST
     versions = first_versions(plan.candidates)
@@ -85,18 +85,18 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     unknown = [verdict.scenario for verdict in patched.scenarios if verdict.outcome == "unknown"]
     is_doubtful = bool(worse) or judge_patch(patched, original).outcome == "unknown"
 
-    # The patch must itself have run beside the original. A fix can also look needless because
-    # another one has the same effect.
+    # The first test leaves out one fix at a time. With several unproven fixes, the version with
+    # only the proven ones has not run yet, and two fixes may have hidden each other's effect.
     unproven_count = len(plan.candidates) - len(evidence.proven())
-    has_unproven = original.outcome in ("failed", "unknown") and unproven_count > 1
+    has_several_unproven = original.outcome in ("failed", "unknown") and unproven_count > 1
 
     # If the patch has run, the last test can repeat its doubtful scenarios beside the busy node.
-    patch_has_run = not has_unproven and patched is not original
+    patch_has_run = not has_several_unproven and patched is not original
     repeated = []
     if is_doubtful and patch_has_run and plan.has_busy_test:
         repeated = [*worse, *unknown]
 
-    needs_second_test = (is_doubtful or has_unproven) and not repeated
+    needs_second_test = (is_doubtful or has_several_unproven) and not repeated
     next_versions = second_versions(plan.candidates, evidence)
     if needs_second_test and len(next_versions) > 1:
         console.line(
@@ -111,7 +111,7 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
     original = _verdict_of(card, ORIGINAL)
     patched = _verdict_of(card, best)
     tried = _tried_fixes(plan, versions[best], evidence)
-    result = _result(plan, test, original, patched, tried)
+    result = _judged_result(plan, test, original, patched, tried)
 
     if repeated or (result.outcome in OUTCOMES_WITH_PATCH and plan.has_busy_test):
         console.line(
@@ -122,7 +122,7 @@ def _prove(plan: FixPlan, folder: Path, console: LabConsole) -> FixResult:
         busy_card = _run_test(busy_test, folder / BUSY_TEST, console)
         original = with_busy_node(original, _verdict_of(busy_card, ORIGINAL))
         patched = with_busy_node(patched, _verdict_of(busy_card, best))
-        result = _result(plan, test, original, patched, tried)
+        result = _judged_result(plan, test, original, patched, tried)
         result = result.model_copy(update={"busy_test": BUSY_TEST})
 
     if result.outcome not in OUTCOMES_WITH_PATCH:
@@ -153,7 +153,7 @@ def _verdict_of(card: Scorecard, name: str) -> ShipperVerdict:
     return next(shipper for shipper in card.shippers if shipper.name == name)
 
 
-def _result(
+def _judged_result(
     plan: FixPlan,
     test: str,
     original: ShipperVerdict,
@@ -261,7 +261,7 @@ def _with_patch(
 
 
 def _write_user_files(patch: Patch, console: LabConsole) -> bool:
-    """Return whether the patch could be applied. It cannot if a file was edited meanwhile."""
+    """Apply the patch, and return whether that worked. It fails if a file was edited meanwhile."""
     try:
         write_patch(patch)
     except Refused as error:

@@ -24,7 +24,7 @@ _CSS_CLASSES = {"fixed": "quiet", "no loss": "quiet", "no fix": "fired"}
 class JudgedFix(StoredResult):
     """Holds a stored shipper fix.
 
-    `comparison.result` has the fields of fix.json, and `comparison.sides` the verdicts of its test.
+    `comparison` has the content of fix.json, and the verdicts without and with the patch.
     """
 
     comparison: Comparison

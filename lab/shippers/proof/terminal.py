@@ -1,7 +1,7 @@
 """Lays out the result of `lab shipper fix` for a terminal.
 
 The result fits on one screen, and `--verbose` prints the details above it. `room` is the number of
-lines that a part may use.
+lines that a part may use, and the *sides* are the verdicts on the original and the patched shipper.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -23,7 +23,7 @@ DIFF_LINES_MAX = 6
 NOTE_LINES_MIN = 4
 
 PATH_LINES = 2
-"""The paths of the report and the summary follow the screen."""
+"""These lines stay free for the paths of the report and the summary, which are printed last."""
 _DIFF_STYLES = {"file": "bold", "hunk": "cyan", "added": "green", "removed": "red", "context": ""}
 
 _Row = tuple[ScenarioVerdict, ...]
@@ -100,7 +100,7 @@ def _answer_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
 
 
 def _short_table(sides: Sequence[ShipperVerdict], room: int, columns: int) -> list[StyledLine]:
-    """Return the scenarios that a version has not passed. The worst are left out last."""
+    """Return the scenarios that a side has not passed. If room is short, keep the worst."""
     if not sides:
         return []
 
@@ -144,7 +144,7 @@ def _table(
         table.append([(f"  {row[0].scenario}", ""), *results])
 
     widths = [_width(column) for column in zip(*table, strict=True)]
-    while sum(widths) + 2 * len(sides) > columns:
+    while sum(widths) + 2 * len(sides) > columns:  # Two spaces separate the columns.
         widths[widths.index(max(widths))] -= 1
 
     for cells in table:

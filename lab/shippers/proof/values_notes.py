@@ -14,7 +14,7 @@ from lab.shippers.proof.request import FixRequest
 
 
 def values_notes(request: FixRequest, draft: Draft, patch: Patch) -> list[str]:
-    """Return the sentences, or none if the input has no chart. The caller must remove secrets."""
+    """Return notes on the Helm values, or [] without a chart. The caller must remove secrets."""
     source = request.source
     release = draft.release
     if release is None:

@@ -1,6 +1,7 @@
-"""Words the result of `lab shipper fix` for the terminal, the summary and the page alike.
+"""Builds the sentences on `lab shipper fix` that the terminal, the summary and the page share.
 
-In these sentences, code stands between backticks.
+A *fix* is a set of config edits, and the *patch* has the fixes that tests have proven. In the
+sentences, code stands between backticks.
 """
 
 import shlex
@@ -30,7 +31,7 @@ TONES: dict[FixOutcome, Outcome] = {
     "no loss": "passed",
     "unknown": "unknown",
 }
-"""Each outcome has the colour of this outcome of a scorecard."""
+"""Each outcome is shown in the colour of the scorecard's outcome that it maps to."""
 
 
 class Entry(NamedTuple):
@@ -101,11 +102,11 @@ def patch_sentences(comparison: Comparison) -> Iterator[str]:
     yield from result.notes
 
     if result.outage_s is not None:
-        outage = _duration(result.outage_s)
+        outage = _rough_duration(result.outage_s)
         yield f"It keeps the lines of an outage of about {outage}. Then {result.outage_limit}."
     elif result.buffer_bytes > 0 and result.rate_bytes_per_s > 0:
         size = number(result.buffer_bytes, "B")
-        outage = _duration(result.buffer_bytes / result.rate_bytes_per_s)
+        outage = _rough_duration(result.buffer_bytes / result.rate_bytes_per_s)
         rate = f"at {number(result.rate_bytes_per_s, 'B/s')} on one node"
         yield f"Its buffer of {size} is full after an outage of about {outage}, {rate}."
     yield from _burst_sentences(comparison)
@@ -192,10 +193,10 @@ def _describe_burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
     burst_s = cost.burst_s(rate_bytes_per_s)
     if burst_s is None:
         return f"{outage}, it would never catch up {speed}."
-    return f"{outage}, it would last about {_duration(burst_s)}, {speed}."
+    return f"{outage}, it would last about {_rough_duration(burst_s)}, {speed}."
 
 
-def _duration(time_s: float) -> str:
+def _rough_duration(time_s: float) -> str:
     """Return a rough duration, such as `90 s`, `2.5 minutes` or `12 hours`."""
     if time_s >= 7200:
         count = time_s / 3600

@@ -17,7 +17,7 @@ of the readings."""
 WINDOW_S = 5.0
 """The machine's spare CPU is measured in windows of this length."""
 SPARE_SHARE_MIN = 0.05
-"""With less CPU to spare, the lab's processes wait for a core most of the time."""
+"""With less spare CPU, a window is saturated: the lab's processes mostly wait for a core."""
 SATURATED_S_MIN = 30.0
 """A shorter saturation is not reported: starting pods or sending a backlog causes it anywhere."""
 SATURATED_SHARE_MAX = 0.1
@@ -43,7 +43,7 @@ class CostMeter:
     _disk_bytes: int | None = None
 
     def add(self, at_s: float, usage: ContainerUsage) -> None:
-        """Add a reading. A new container counts from its first one, so its start is no burst."""
+        """Add a reading. CPU counts from a container's first reading, so its start is no burst."""
         used_s = self._cpu_readings[-1].used_s if self._cpu_readings else 0.0
         if self._last and self._last.container_id == usage.container_id:
             used_s += usage.cpu_s - self._last.cpu_s
@@ -54,7 +54,6 @@ class CostMeter:
             self._memory_bytes = max(self._memory_bytes or 0, usage.memory_bytes)
 
     def add_disk(self, size_bytes: int) -> None:
-        """Add a reading of what the shipper has stored on the node."""
         self._disk_bytes = max(self._disk_bytes or 0, size_bytes)
 
     def cost(self, steps_ended_s: float, returned_s: float | None) -> Cost:

@@ -1,7 +1,7 @@
 """Executes a shipper test from start to end, and leaves a history.
 
-A test heals leftovers, installs the shippers, runs the rounds, and removes everything again. The
-lock, the history and the healing are those of any run (`LifeCycle`).
+A test heals leftover faults, installs the shippers, runs its scenarios in *rounds* (one scenario on
+each node), and removes everything again. `LifeCycle` provides the lock, history and healing.
 """
 
 from collections.abc import Callable, Sequence
@@ -53,7 +53,7 @@ class ShipperTestRequest:
         rounds: the scenarios of each round.
         wait_s: how long to wait for late lines, or None to follow the shippers' configs.
         out: the folder of the run, or None for `runs/UTC-shipper-test`.
-        state: the folder of the ledger and the lock.
+        state: the folder with the lock, and with the ledger of faults that must be healed.
         search: proposes further rounds after the planned ones, for `--explore`.
         search_s: the time for the further rounds.
     """

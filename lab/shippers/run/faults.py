@@ -16,8 +16,7 @@ from lab.runner.injector import FaultInjector
 from lab.shippers.results import MARK_EVENT, Mark
 
 OVERRUN_S = 300.0
-"""A scenario can take this much longer than usual, such as with a long grace period, before the
-watchdog ends its outage."""
+"""An outage may overrun by this time, as with a long grace period, before the watchdog ends it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,7 +31,7 @@ class Outage:
 class ShipperFaults:
     """Injects and heals the faults of one test, each under its own number.
 
-    `cause` is the event of the present stage, which the history names as the cause of a fault.
+    The caller keeps `cause` at the number of the present stage's event, which each fault cites.
     """
 
     injector: FaultInjector
@@ -69,7 +68,6 @@ class ShipperFaults:
         return Outage(mark, fault_numbers)
 
     def end_outage(self, outage: Outage) -> None:
-        """Heal the faults of an outage, and record its end."""
         for number in outage.fault_numbers:
             self.heal(number)
         self._record(outage.mark.model_copy(update={"until_s": self.recorder.now_s()}))

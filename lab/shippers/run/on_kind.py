@@ -37,7 +37,7 @@ from lab.shippers.testbed import Testbed
 
 
 class _KindLab:
-    """Implements `lab.shippers.run.execute.ShipperLab`. `resources` closes what the lab opens."""
+    """Implements `lab.shippers.run.execute.ShipperLab`. Connections close with `resources`."""
 
     def __init__(
         self,
@@ -69,12 +69,12 @@ class _KindLab:
                 self._resources.enter_context(monitor)
 
     def install(self, meanwhile: Callable[[], None]) -> None:
-        def with_priority() -> None:
-            # The images are there by now, so no compiler gets the priority.
+        def before_pods_start() -> None:
+            # The images are built by now, so no compiler runs at the raised CPU priority.
             cpu_limits.raise_priority(self.cluster)
             meanwhile()
 
-        deployments.install(self._console, self.cluster, self._shippers, with_priority)
+        deployments.install(self._console, self.cluster, self._shippers, before_pods_start)
 
     def uninstall(self) -> None:
         try:
@@ -118,7 +118,7 @@ def run(
     """Start the lab if needed, run the test, write its files and print its scorecard.
 
     Args:
-        test: the checked inputs.
+        test: the plan from `plan_shipper_test`.
         out: the folder of the run, or None for `runs/UTC-shipper-test`.
         console: shows the test.
         live_page: whether the caller is inside `serve_live_page`.

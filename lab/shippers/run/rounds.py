@@ -5,7 +5,8 @@ pods, takes the scenarios' steps, waits for late lines, and records the counts. 
 the destinations answer nobody until all steps are over.
 
 One thread does all of this in *ticks* of half a second. Each tick reads how many lines the pods
-have written (their *tallies*) and what has arrived.
+have written (their *tallies*) and what has arrived. Heartbeats are lines that only show whether a
+shipper still sends. A node is *disturbed* if a scenario left lines missing or its shipper stuck.
 """
 
 import contextlib
@@ -48,11 +49,7 @@ class Rounds:
     """Runs the rounds of one shipper test.
 
     Args:
-        cluster: has the nodes and the clock.
-        testbed: acts on the cluster.
-        progress: shows the steps.
-        recorder: writes the history.
-        faults: injects the faults that must be healed.
+        testbed: controls the pods that write lines, and the shippers' pods.
         check_for_abort: raises an error if the test must stop.
         wait_s: how long to wait for late lines, or None to follow the shippers' configs.
     """
@@ -158,7 +155,7 @@ class Rounds:
 
     def _await_writers(self, heartbeats: Collection[str]) -> None:
         """Wait until each of these heartbeats has a tally, which shows that its pod runs."""
-        if not self._wait_for(lambda: self._tallies.keys() >= set(heartbeats), START_TIMEOUT_S):
+        if not self._tick_until(lambda: self._tallies.keys() >= set(heartbeats), START_TIMEOUT_S):
             cause = f"not all run after {START_TIMEOUT_S:g} s"
             raise Aborted("start the pods that write lines", cause, "lab status; then run again")
 
@@ -173,7 +170,7 @@ class Rounds:
 
         with self._stage(f"{title}: replacing the shippers on {len(nodes)} of the nodes"):
             old_uids = {uid for node in nodes for uid in self.testbed.discard_shippers(node)}
-            if not self._wait_for(lambda: self._are_replaced(nodes, old_uids), START_TIMEOUT_S):
+            if not self._tick_until(lambda: self._are_replaced(nodes, old_uids), START_TIMEOUT_S):
                 cause = f"no new pods within {START_TIMEOUT_S:g} s"
                 raise Aborted("replace the shippers", cause, "lab status; then run again")
         self._disturbed_nodes -= set(nodes)
@@ -203,11 +200,11 @@ class Rounds:
                 deployment.discovery_s for deployment in self.testbed.deployments.values()
             )
             timeout_s = self._flush_s() + max(FIRST_LINE_TIMEOUT_S, discovery_s + DRAIN_TIMEOUT_S)
-            all_deliver = self._wait_for(lambda: not find_silent(), timeout_s)
+            all_deliver = self._tick_until(lambda: not find_silent(), timeout_s)
             if all_deliver and runs == self._rounds[0]:
                 # A shipper's other outputs get a little longer, before they are taken to be meant
                 # for other pods.
-                self._wait_for(
+                self._tick_until(
                     lambda: self._all_outputs_deliver() and not find_silent(),
                     DRAIN_TIMEOUT_S + self._flush_s(),
                 )
@@ -241,8 +238,8 @@ class Rounds:
         # No shipper may hold a line before its scenario begins, so stop the heartbeats first.
         for run in runs:
             run.order_all(Order())
-        self._wait_for(lambda: False, WAIT_MIN_S / 2)
-        self._wait_for(
+        self._tick_until(lambda: False, WAIT_MIN_S / 2)  # Let the pods read that order.
+        self._tick_until(
             lambda: all(run.is_drained(self._tallies) for run in runs),
             DRAIN_TIMEOUT_S + self._flush_s(),
         )
@@ -322,13 +319,13 @@ class Rounds:
         """Return the counts once each scenario's result is known, or its wait is over."""
         planned_s = max(wait.at_most_s for run in runs for wait in run.waits.values())
         while True:
-            is_read = self._tick()
-            if not is_read and all(run.is_overdue() for run in runs):
+            has_fresh_read = self._tick()
+            if not has_fresh_read and all(run.is_overdue() for run in runs):
                 # Only a complete read gives a final count. If this one fails too, the test ends.
                 self._read_destinations(START_TIMEOUT_S)
-                is_read = True
+                has_fresh_read = True
 
-            counts = self._current_counts(runs)
+            counts = self._update_baselines_and_count(runs)
             missing = sum(count.missing for run in runs for count in _of_all_outputs(counts[run]))
             if missing:
                 step.set_detail(
@@ -337,19 +334,19 @@ class Rounds:
             else:
                 step.set_detail("none is missing")
 
-            if not is_read:
+            if not has_fresh_read:
                 continue
             if all(run.is_overdue() or run.is_decided(counts[run]) for run in runs):
                 return counts
 
-    def _current_counts(self, runs: Sequence[ScenarioRun]) -> dict[ScenarioRun, Counts]:
+    def _update_baselines_and_count(self, runs: Sequence[ScenarioRun]) -> dict[ScenarioRun, Counts]:
         # For a config with a sampler, the control shows how much it leaves out.
         for run in runs:
             if CONTROL.name in (run.scenario.name, run.scenario.copy_of):
                 self._baselines = run.sampled_out_by_output()
         return {run: run.count(self._baselines) for run in runs}
 
-    def _wait_for(self, condition: Callable[[], bool], timeout_s: float) -> bool:
+    def _tick_until(self, condition: Callable[[], bool], timeout_s: float) -> bool:
         """Tick until the condition holds or the time is up, and return whether it holds."""
         deadline_s = self.cluster.clock.now_s() + timeout_s
         while not condition():
@@ -366,15 +363,15 @@ class Rounds:
         with contextlib.suppress(Unavailable):
             self._idle.add(self.recorder.now_s(), self.cluster.nodes.machine_cpu())
 
-        is_read = False
+        has_fresh_read = False
         if not self._is_frozen:
             with contextlib.suppress(Unavailable):  # The final count reports a lasting error.
                 self._read_destinations(READ_TIMEOUT_S)
-                is_read = True
+                has_fresh_read = True
 
         for run in itertools.chain(*self._rounds):
             run.observe(self._tallies)
-        return is_read
+        return has_fresh_read
 
     def _read_destinations(self, timeout_s: float) -> None:
         for destination in self.testbed.destinations:

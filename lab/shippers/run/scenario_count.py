@@ -2,7 +2,8 @@
 
 Besides its counted lines, the scenario's first pod keeps writing *heartbeats*. Once a heartbeat
 arrives that was written after all counted lines, the shipper has *caught up*, and has passed any
-line that is still missing. If nothing at all arrives for long, the shipper is *stuck*.
+line that is still missing. If nothing at all arrives for long, the shipper is *stuck*. A *baseline*
+is what a config's sampler drops without any fault, and *tallies* count the written lines by pod.
 """
 
 import re
@@ -38,7 +39,7 @@ class _WritingPeriod:
 
 @dataclass(slots=True)
 class _SortedLines:
-    """Sorts the written lines. `absent` ones did not arrive; the other fields are as in `Count`."""
+    """Counts the written lines by fate. `absent` ones did not arrive; the rest is as in `Count`."""
 
     whole: int = 0
     cut: int = 0
@@ -80,8 +81,8 @@ class ScenarioCount:
     _updated_s: float | None = None
 
     # What has arrived, and when the last of its kind did.
-    _lines: int = 0
-    _heartbeats: int = 0
+    _arrived_lines: int = 0
+    _arrived_heartbeats: int = 0
     _duplicates: int = 0
     _line_arrived_s: float = 0.0
     _anything_arrived_s: float = 0.0
@@ -91,7 +92,6 @@ class ScenarioCount:
 
     @property
     def written(self) -> int:
-        """Return the lines that the pods have written."""
         return sum(self._written.values())
 
     @property
@@ -105,11 +105,9 @@ class ScenarioCount:
         return self.arrivals.highest_number(self._heartbeat_stream) > self._heartbeat_to_pass
 
     def since_last_line_s(self, now_s: float) -> float:
-        """Return the time since a counted line last arrived."""
         return now_s - self._line_arrived_s
 
     def is_repeating(self, now_s: float) -> bool:
-        """Return whether duplicates are still coming."""
         return now_s - self._duplicate_arrived_s < REPEATING_S
 
     def update(self, tallies: Mapping[str, int], now_s: float) -> None:
@@ -134,7 +132,7 @@ class ScenarioCount:
 
     def count(self, baseline: Baseline, now_s: float, wait_s: float) -> Count:
         """Return the count as it stands, given a sampler's baseline and the planned wait."""
-        lines = self._sort_lines()
+        lines = self._classify_lines()
         filtered = self._filtered(baseline) if lines.absent else 0
         unexplained = lines.absent - filtered
 
@@ -207,22 +205,23 @@ class ScenarioCount:
     def _update_arrived(self, now_s: float) -> None:
         lines = self.arrived
         heartbeats = self.arrivals.distinct[self._heartbeat_stream]
-        if lines > self._lines:
+        if lines > self._arrived_lines:
             self._line_arrived_s = now_s
-        if lines > self._lines or heartbeats > self._heartbeats:
+        if lines > self._arrived_lines or heartbeats > self._arrived_heartbeats:
             self._anything_arrived_s = now_s
-        self._lines = lines
-        self._heartbeats = heartbeats
+        self._arrived_lines = lines
+        self._arrived_heartbeats = heartbeats
 
         duplicates = self._count_duplicates()
         if duplicates > self._duplicates:
             self._duplicates = duplicates
             self._duplicate_arrived_s = now_s
 
-    def _sort_lines(self) -> _SortedLines:
+    def _classify_lines(self) -> _SortedLines:
         total = _SortedLines()
         for pod, written in self._written.items():
             seen = self.arrivals.seen.get(pod, bytearray(b"\1"))
+            # Byte N of `seen` is 1 if line N has arrived. Byte 0 is a placeholder.
             arrived = seen.count(1, 1, written + 1)
             cut = {number for number in self.arrivals.cut[pod] if number <= written}
             undeliverable = self._undeliverable_of(pod, written)
@@ -249,7 +248,7 @@ class ScenarioCount:
         if limit is None:
             return 0
 
-        # Only the periods above the limit count, because slow ones save nothing up.
+        # Only the periods above the limit count, because slow ones earn no credit for later.
         fast_s = 0.0
         slow_lines = 0
         for period in self._writing_periods:
@@ -273,7 +272,7 @@ class ScenarioCount:
         return [range(*gap.span()) for gap in re.finditer(rb"\0+", seen)]
 
     def _unpassed_lines(self) -> int:
-        """Return the first pod's lines after the last that arrived, unless they were skipped."""
+        """Count the first pod's lines after its last arrival, or 0 if the shipper has caught up."""
         if self.has_caught_up:
             return 0
 

@@ -3,7 +3,7 @@
 `lab.shippers.run.rounds` drives a `ScenarioRun` through its phases: `advance` takes the steps,
 `begin_wait` starts the wait for late lines, and `finish` gives the result. In each tick, `observe`
 updates the counts and reads the shippers' metrics and cost. The steps add *proofs*, which say
-whether the scenario really happened to each shipper.
+whether the scenario really happened to each shipper. *Tallies* count the lines written by each pod.
 """
 
 import contextlib
@@ -29,8 +29,7 @@ from lab.shippers.testbed import Order, ShipperPod, Testbed
 SAMPLE_INTERVAL_S = 2.0
 USAGE_INTERVAL_S = 1.0
 SCRAPE_INTERVAL_S = 30.0
-"""There are also scrapes at the start, before a restart and at the end, so this interval only
-limits what a crash takes with it."""
+"""This only limits what a crash hides, as the start, each restart and the end are scraped too."""
 WAIT_MIN_S = 2.0
 """The writers read their orders five times a second, so their tallies are final after this time."""
 WAIT_EXTENSION_S = 180.0
@@ -38,16 +37,16 @@ WAIT_EXTENSION_S = 180.0
 node's own outage if that is more."""
 
 Baselines = Mapping[tuple[str, Output], Baseline]
-"""Baselines have the share that a sampler leaves out, by shipper and output."""
+"""This has the share of lines that a config's sampler drops, by shipper name and output."""
 Counts = Mapping[str, Mapping[Output, Count]]
-"""Counts have the count of each counted output, by shipper."""
+"""This has the count of each output that must deliver every line, by shipper name."""
 
 
 class ScenarioRun:
     """Runs one scenario, and is the `Observer` of its steps.
 
     Attributes:
-        context: what the scenario acts through.
+        context: the node, the pods and the state that the steps share.
         counts: follows the lines of each output, by shipper.
         began_s: when the scenario began, on the run clock.
         is_over: whether the steps have ended. The pods then write only heartbeats.
@@ -76,7 +75,9 @@ class ScenarioRun:
         self._is_counted = False
         self._meters = {name: CostMeter() for name in testbed.deployments}
         self._proofs: dict[str, list[Proof]] = {name: [] for name in testbed.deployments}
-        self._pods_seen: dict[str, list[ShipperPod]] = {name: [] for name in testbed.deployments}
+        self._shipper_pods_seen: dict[str, list[ShipperPod]] = {
+            name: [] for name in testbed.deployments
+        }
 
         self._sampled_s = self._scraped_s = self._usage_read_s = self._ended_s = 0.0
         self._returned_s: float | None = None
@@ -84,11 +85,9 @@ class ScenarioRun:
 
     @property
     def written(self) -> int:
-        """Return the lines that the scenario's pods have written."""
         return max(counter.written for counter in self._all_counters())
 
     def order_all(self, order: Order) -> None:
-        """Give all the scenario's pods the same order."""
         for pod in self.context.pods:
             self._testbed.order(self.context.node, pod, order)
 
@@ -117,28 +116,24 @@ class ScenarioRun:
             self._ended_s = self._recorder.now_s()
 
     def mark(self, label: str) -> None:
-        """Label the present moment in the charts."""
         self._recorder.record(results.MARK_EVENT, label=label, scenarios=[self.scenario.name])
 
     def inject(self, fault: Fault) -> Callable[[], None]:
-        """Inject a fault, and return the function that heals it."""
         number = self._faults.inject(fault, OVERRUN_S)
         return partial(self._faults.heal, number)
 
     def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
-        """Inject the faults of an outage of this node."""
         usual_s = 2 * self.scenario.duration_s
         self._outage = self._faults.begin_outage(label, faults, [self.scenario.name], usual_s)
 
     def end_outage(self) -> None:
-        """End the outage of this node."""
         self.expect_return()
         if self._outage is not None:
             self._faults.end_outage(self._outage)
         self._outage = None
 
     def expect_return(self) -> None:
-        """Note that the destination is about to return. The buffers are now at their fullest."""
+        """Read the disk while the buffers are fullest, and note when the first outage ends."""
         self._read_disk()
         self._returned_s = self._returned_s or self._recorder.now_s()
 
@@ -146,7 +141,7 @@ class ScenarioRun:
         """Store the shippers' own metrics, and read what they have on the disk."""
         self._scraped_s = self._recorder.now_s()
         for name, pods in self._testbed.shipper_pods(self.context.node).items():
-            self._pods_seen[name] += pods
+            self._shipper_pods_seen[name] += pods
             for pod in pods:
                 self._record_metrics(name, pod)
         self._read_disk()
@@ -169,7 +164,7 @@ class ScenarioRun:
             counter.update(tallies, self.context.clock.now_s())
 
         if self._recorder.now_s() - self._sampled_s >= SAMPLE_INTERVAL_S:
-            self._sample()
+            self._record_sample()
         if self._recorder.now_s() - self._usage_read_s >= USAGE_INTERVAL_S:
             self._read_usage()
         if self._recorder.now_s() - self._scraped_s >= SCRAPE_INTERVAL_S:
@@ -211,7 +206,7 @@ class ScenarioRun:
         return baselines
 
     def count(self, baselines: Baselines) -> Counts:
-        """Return the counts as they stand."""
+        """Return the present counts. `begin_wait` must have been called."""
         now_s = self.context.clock.now_s()
         counts: dict[str, dict[Output, Count]] = {}
         for name, counters in self.counts.items():
@@ -227,7 +222,7 @@ class ScenarioRun:
         if self.scenario.decided_by and not self.is_overdue():
             counts = {name: self._late_unless_final(name, counts[name]) for name in counts}
 
-        self._sample()
+        self._record_sample()
         self.scrape()
         self._is_counted = True
 
@@ -252,7 +247,6 @@ class ScenarioRun:
         )
 
     def remove_pods(self) -> None:
-        """Delete the scenario's pods and their logs."""
         for pod in self.context.pods:
             self._testbed.delete_writer(pod)
         self._testbed.remove_logs(self.context.node, self.context.pods)
@@ -309,7 +303,7 @@ class ScenarioRun:
         if len(all_outputs) > 1:
             counts_by_title = {output.title: count for output, count in by_output.items()}
 
-        pods = self._pods_seen[name]
+        pods = self._shipper_pods_seen[name]
         log_tail = ""
         if pods and (worst.missing or worst.stuck):
             log_tail = self._testbed.log_tail(name, pods[-1])
@@ -330,7 +324,7 @@ class ScenarioRun:
             longer_pause_s=longer_pause_s,
         )
 
-    def _sample(self) -> None:
+    def _record_sample(self) -> None:
         """Record the written lines, and those that each shipper's slowest output has delivered."""
         self._sampled_s = self._recorder.now_s()
         arrived = {}

@@ -1,8 +1,8 @@
 """Gives the steps of a scenario their node, their pods, and ways to wait.
 
 A step is a generator that yields whenever it waits, so that all scenarios of a round run in one
-thread. The pods run `writer.py`, and an *order* tells one of them what to write. A *proof* says
-whether a step has really happened, because a scenario that did not happen shows nothing.
+thread. An *order* tells a pod what to write: counted lines, and *heartbeats*, which show that the
+shipper still sends. A *proof* says whether a step really happened; if not, it shows nothing.
 """
 
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -53,12 +53,10 @@ class ScenarioContext:
     """Holds the state that the steps of one scenario share.
 
     Args:
-        testbed: acts on the cluster.
-        clock: tells the time.
+        testbed: controls the pods that write lines, and the shippers' pods.
         node: the app node that only this scenario uses in its round.
         pods: the pods whose lines are counted. The first one stays until the end, and shows
             whether the shipper is stuck.
-        observer: records what happens.
 
     Attributes:
         line_bytes: the sizes of the first pod's long lines, by their numbers.
@@ -75,7 +73,7 @@ class ScenarioContext:
     rejected_lines: set[int] = field(default_factory=set)
     restarts: int = 0
     _is_writing: bool = False
-    _pods_taken: int = 1
+    _pods_taken: int = 1  # The first pod is always in use.
     _prove_outage: Callable[[], Proofs] | None = None
 
     def write(self, order: Order = USUAL_ORDER) -> None:
@@ -95,7 +93,7 @@ class ScenarioContext:
         return self.testbed.written().get(pod or self.pods[0], 0)
 
     def take_pods(self, count: int) -> list[str]:
-        """Return some of the scenario's extra pods, which no other step has used."""
+        """Reserve and return `count` of the scenario's extra pods that no other step has used."""
         first = self._pods_taken
         self._pods_taken += count
         return self.pods[first : first + count]

@@ -1,7 +1,7 @@
 """Defines a scenario: a sequence of steps on one node.
 
-Besides running its steps, a scenario tells the planner how long it takes, and to which shippers it
-applies.
+A scenario is one way in which a log shipper can lose lines, such as a kill during an outage. It
+runs its steps, and tells the planner how long it takes and to which shippers it applies.
 """
 
 import json
@@ -27,14 +27,13 @@ class Scenario:
     Args:
         name: its name for `--scenario` and `--accept`.
         title: says what happens, in a sentence without a full stop.
-        steps: happen one after another.
         selection: the smallest selection that has it.
-        frozen: the destination is frozen for its whole length. Such scenarios share one outage,
+        frozen: the destination answers no node throughout. Such scenarios share one outage,
             and the shorter ones start later.
         on_all_nodes: it runs on every node at once.
         copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
-        decided_by: the name of a shipper. Once that has delivered all lines, the others get only
-            the usual wait after an outage.
+        decided_by: the name of the shipper whose result matters, or "" for all. Once it has
+            delivered every line, the wait for the others' late lines is not extended.
     """
 
     name: str
@@ -48,7 +47,6 @@ class Scenario:
 
     @property
     def duration_s(self) -> float:
-        """Return how long the scenario usually takes."""
         return sum(seconds for seconds, _ in self._step_durations())
 
     @property
@@ -97,7 +95,6 @@ class Scenario:
         )
 
     def to_yaml(self) -> str:
-        """Return the scenario as a file for `--scenario`."""
         nodes = "all" if self.on_all_nodes else 1
         title = json.dumps(self.title)
         lines = [f"name: {self.name}", f"title: {title}", f"nodes: {nodes}", "steps:"]

@@ -48,13 +48,12 @@ _Part = tuple[int, ...]
 
 
 class Search:
-    """Proposes one round after another. The same seed and results give the same sequences.
+    """Proposes rounds, with one sequence on each node. Call `next_round` and `report` in turn.
 
     Args:
-        seed: decides the random sequences.
+        seed: decides the random sequences. The same seed and results give the same search.
         nodes: the number of sequences in a round.
-        accepted: scenarios whose losses are accepted. If one has a single step, that step is not
-            drawn.
+        accepted: scenarios with accepted losses. The step of a one-step scenario is not drawn.
     """
 
     def __init__(self, seed: int, nodes: int, accepted: Sequence[Scenario] = ()) -> None:
@@ -76,7 +75,7 @@ class Search:
         self._shortening_rounds = count()
 
     def next_round(self, left_s: float) -> list[Scenario]:
-        """Return the scenarios of the next round, or none if the search is over.
+        """Advance the search, and return the scenarios of its next round, or [] if it is over.
 
         The first and the last round run even if no time is left.
         """
@@ -88,7 +87,7 @@ class Search:
         numbered = enumerate(self._next_parts(), len(self._tried_parts) + 1)
         parts = {f"shorter-{number}": part for number, part in numbered}
         shorter = [_scenario(name, self._steps_of(part)) for name, part in parts.items()]
-        if shorter and _round_s(shorter) + _round_s([self._shortest()]) <= left_s:
+        if shorter and _round_duration_s(shorter) + _round_duration_s([self._shortest()]) <= left_s:
             self._tried_parts |= parts
             return shorter
 
@@ -110,7 +109,6 @@ class Search:
                 self._shortest_part = part
 
     def result(self) -> Exploration:
-        """Return what has been found so far."""
         return Exploration(
             seed=self._seed,
             random=len(self._drawn),
@@ -123,7 +121,7 @@ class Search:
         first = len(self._drawn) + 1
         numbers = range(first, first + self._nodes)
         scenarios = [_scenario(f"random-{number}", self._draw_steps()) for number in numbers]
-        if self._drawn and _round_s(scenarios) > left_s:
+        if self._drawn and _round_duration_s(scenarios) > left_s:
             return []
 
         self._drawn |= {scenario.name: scenario for scenario in scenarios}
@@ -132,7 +130,7 @@ class Search:
     def _draw_steps(self) -> list[Step]:
         """Draw two to four events, and usually an outage that begins early among them."""
         random = self._random
-        length = random.integers(2, 5)
+        length = random.integers(2, 5)  # numpy excludes the upper bound.
         kinds = [self._events[random.integers(len(self._events))] for _ in range(length)]
 
         if random.random() < OUTAGE_CHANCE:
@@ -141,6 +139,7 @@ class Search:
             kinds.insert(outage_place, outage)
             if random.random() < RECONNECT_CHANCE:
                 kinds.insert(random.integers(outage_place + 1, len(kinds)), Reconnect)
+        # Each step ends with a pause of 2 to 10 s.
         return [kind(seconds=int(random.integers(2, 11))) for kind in kinds]
 
     def _note_first_loss(self, losers: Mapping[str, Collection[str]]) -> None:
@@ -182,5 +181,5 @@ def _scenario(name: str, steps: Sequence[Step], *, on_all_nodes: bool = False) -
     return Scenario(name, f"The steps are {step_names}", steps, on_all_nodes=on_all_nodes)
 
 
-def _round_s(scenarios: Sequence[Scenario]) -> float:
+def _round_duration_s(scenarios: Sequence[Scenario]) -> float:
     return max(scenario.duration_s for scenario in scenarios) + ROUND_OVERHEAD_S

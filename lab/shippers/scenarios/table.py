@@ -1,6 +1,7 @@
 """Lists the built-in scenarios, and arranges a selection in rounds.
 
-A round is a group of scenarios that run at the same time, each on a node of its own.
+A round is a group of scenarios that run at the same time, each on a node of its own. In a *frozen*
+scenario, the destination answers no node from start to end.
 """
 
 from collections.abc import Iterable, Sequence
@@ -27,7 +28,7 @@ from lab.shippers.scenarios.steps.side_effects import (
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
 
-# With 2,000 lines, a sampler's share is known to a few percent.
+# The control has no fault. Its 2,000 lines show to a few percent how much a config's sampler drops.
 CONTROL = Scenario("control", "Nothing goes wrong", [Write(seconds=10, lines_per_s=200)], "quick")
 
 _UPDATE = [Write(seconds=5), UpdateShipper()]
@@ -163,7 +164,7 @@ SCENARIOS = [
 ]
 
 HARM_SCENARIOS = ("refused", "status-503", "rejected-line", "dead-output")
-"""Every version of a fix meets these, and the patch then meets `BUSY_NODE`."""
+"""`lab shipper fix` adds these scenarios, to check that a patch makes nothing worse."""
 
 
 def find_scenarios(names: Iterable[str], own: Sequence[Scenario] = ()) -> list[Scenario]:

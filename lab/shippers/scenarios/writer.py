@@ -53,7 +53,7 @@ def format_line(
         text = _random_text(size)
 
     field = "" if status is None else f'"status": {json.dumps(status)}, '
-    message = f"line:{name}:{_grouped(number)}:{_grouped(len(text))}:{text}"
+    message = f"line:{name}:{_with_digit_groups(number)}:{_with_digit_groups(len(text))}:{text}"
     return f'{{"level": "info", "seq": {number}, {field}"message": "{message}"}}\n'
 
 
@@ -67,7 +67,7 @@ def _random_text(size: int) -> str:
     return letters.decode() + "."
 
 
-def _grouped(number: int) -> str:
+def _with_digit_groups(number: int) -> str:
     return str(number) if number < 10_000 else f"{number:_}"
 
 
@@ -88,7 +88,7 @@ class Stream:
         return self._tally[0]
 
     def write(self, lines: float, order: dict[str, Any]) -> None:
-        """Write this many lines. A fraction is carried over to the next call."""
+        """Write this many lines as the order says. A fraction carries over to the next call."""
         self._lines_due += lines
         first = self.written + 1
         last = min(first + int(self._lines_due) - 1, order.get("lines_max") or sys.maxsize)

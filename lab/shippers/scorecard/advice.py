@@ -1,6 +1,7 @@
 """Chooses the advice for the scenarios in which a shipper lost lines.
 
-The fixes for a config are found when the test is planned. Here they are matched with its losses.
+A *fix* is a set of config edits against one cause of loss. The fixes are found when the test is
+planned, and are matched here with the scenarios that lost lines.
 """
 
 from collections.abc import Iterator, Sequence
@@ -32,7 +33,7 @@ def advise(
     Args:
         shipper: has the fixes that were found when the test was planned.
         losses: the scenarios with a loss.
-        explainable: the scenarios with a loss that happened as planned.
+        explainable: those of `losses` that ran as planned. Only they are matched with a fix.
     """
     if shipper.program == OTHER_PROGRAM:
         return []
@@ -46,7 +47,7 @@ def advise(
 
 
 def can_be_patched(shipper: PlannedShipper, advice: Sequence[Advice]) -> bool:
-    """Return whether `lab shipper fix` may have a patch against the losses with this advice."""
+    """Return whether `lab shipper fix` is worth suggesting for a shipper with this advice."""
     if shipper.program not in PATCHED_PROGRAMS:
         return False
     if _stored_fixes(shipper) is None:

@@ -100,7 +100,7 @@ def _judge_bytes(
 
 
 def _report_duplicates(updates: list[ShipperOutcome], limit: int | None) -> CostVerdict:
-    """Return the duplicates at an update. They pass here, since each scenario checks the limit."""
+    """Return the duplicates at an update, always as passed: the scenarios enforce that limit."""
     if not updates:
         text = f"not measured without {FULL_LOG_SCENARIO}"
         return CostVerdict(name="duplicates", text=text, limit=limit, outcome="passed")
@@ -114,19 +114,19 @@ def _report_duplicates(updates: list[ShipperOutcome], limit: int | None) -> Cost
 
 
 def _judge_burst(peak: _Peak | None, rest_cores: list[float], limit: float | None) -> CostVerdict:
-    multiple = None
+    burst_ratio = None
     if peak is None:
         text = "not measured without an outage"
     else:
         burst = f"{number(peak.value, 'cores')} in scenario {peak.scenario}"
         if rest_cores:
             mean_rest_cores = sum(rest_cores) / len(rest_cores)
-            multiple = round(peak.value / mean_rest_cores, 1)
+            burst_ratio = round(peak.value / mean_rest_cores, 1)
             at_rest = f"{number(mean_rest_cores)} in {REST_SCENARIO}"
-            text = f"{multiple:g} times the use at rest: {burst}, and {at_rest}"
+            text = f"{burst_ratio:g} times the use at rest: {burst}, and {at_rest}"
         else:
             text = f"{burst}; the use at rest is not measured without {REST_SCENARIO}"
-    return _compare_with_limit("burst", multiple, text, limit, f"{number(limit)} times")
+    return _compare_with_limit("burst", burst_ratio, text, limit, f"{number(limit)} times")
 
 
 def _compare_with_limit(

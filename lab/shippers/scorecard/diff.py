@@ -18,7 +18,7 @@ CAVEAT = "One test of each: the size of a loss varies from run to run."
 
 @dataclass(frozen=True, slots=True)
 class ComparedTest:
-    """Holds one of the two tests. `label` is its letter, and `name` its folder's name."""
+    """Holds one of the two tests. `label` is A or B, and `name` is the name of its folder."""
 
     label: str
     name: str
@@ -63,7 +63,7 @@ def screen_lines(
 
 
 def render_page(first: ComparedTest, second: ComparedTest) -> str:
-    """Render the page deterministically."""
+    """Return the HTML page. The same tests always give the same bytes."""
     sides = [(side, headline(side.card)) for side in (first, second)]
     tables = _tables(first, second)
     return render_template(
@@ -90,7 +90,7 @@ def _tables(first: ComparedTest, second: ComparedTest) -> list[DiffTable]:
 
 
 def _pair_shippers(first: Sequence[str], second: Sequence[str]) -> list[tuple[str, str]]:
-    """Pair the shippers by name, and the remaining ones if each test has exactly one.
+    """Pair the shippers by name. If each test has one shipper left over, pair those two as well.
 
     A shipper without a partner is paired with an empty name.
     """

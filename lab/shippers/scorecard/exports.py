@@ -52,9 +52,9 @@ def _scenario_case(
             message += f"\n{advice.cause} {advice.instruction}\n{advice.lines}{advice.note}"
 
     result = test.results.get(verdict.scenario)
-    took_s = max(result.at_s - result.began_s, 0.0) if result else 0.0
+    duration_s = max(result.at_s - result.began_s, 0.0) if result else 0.0
     name = f"{shipper.name}: {verdict.scenario}"
-    return JunitCase(name, _JUNIT_OUTCOMES[verdict.outcome], message, took_s)
+    return JunitCase(name, _JUNIT_OUTCOMES[verdict.outcome], message, duration_s)
 
 
 def _limit_cases(shipper: ShipperVerdict) -> Iterator[JunitCase]:

@@ -46,7 +46,7 @@ def shipper_test_of(history: History) -> ShipperTest:
     Raises:
         Refused: an event is damaged, or the history is not that of a shipper test.
     """
-    opening = _opening_event(history)
+    opening = _checked_plan_event(history)
 
     lines: dict[str, list[LinesSample]] = {}
     for sample in _parse_all(LinesSample, history, results.LINES_EVENT):
@@ -69,14 +69,14 @@ def shipper_test_of(history: History) -> ShipperTest:
         stage=_text_field(stage, "title"),
         end_s=history.end_s,
         lines=lines,
-        marks=_latest_versions(marks),
+        marks=_latest_marks(marks),
         results={result.scenario: result for result in scenario_results},
         scrapes=_parse_all(Scrape, history, results.SCRAPE_EVENT),
         exploration=_parse(Exploration, exploration) if exploration else None,
     )
 
 
-def _opening_event(history: History) -> Event:
+def _checked_plan_event(history: History) -> Event:
     opening = history.first_event(results.PLAN_EVENT)
     if opening is None:
         raise Refused(_ACTION, "its history has no opening event", _RESTORE_ADVICE)
@@ -92,8 +92,8 @@ def _text_field(event: Event | None, name: str) -> str:
     return str(event.get(name, "")) if event else ""
 
 
-def _latest_versions(marks: list[Mark]) -> list[Mark]:
-    """Return the marks in order of time. A mark that was written again replaces the earlier one."""
+def _latest_marks(marks: list[Mark]) -> list[Mark]:
+    """Return the chart marks by time. A period is stored at its start and end; the last counts."""
     latest = {(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}
     return sorted(latest.values(), key=lambda mark: mark.at_s)
 

@@ -127,7 +127,6 @@ class Scorecard(VerdictPart):
     exploration: Exploration | None = Field(None, description="what --explore found")
 
     def to_json(self) -> str:
-        """Return the text of verdict.json."""
         return json.dumps(self.model_dump(mode="json"), indent=2, ensure_ascii=False) + "\n"
 
 
@@ -220,7 +219,7 @@ def _judge_count(
 ) -> ScenarioVerdict:
     count = measured.count
     proof = measured.proof
-    doubt = _doubt(scenario, result, measured)
+    doubt = _find_doubt(scenario, result, measured)
     is_loss = not doubt and _is_incomplete(count)
     is_accepted = scenario.original in test.plan.accepted
 
@@ -229,8 +228,8 @@ def _judge_count(
     excess = 0 if limit is None else max(0, duplicates - limit)
 
     outcome: Outcome = "unknown" if doubt else "passed"
-    has_sure_excess = excess and not doubt
-    if proof.harm or is_loss or has_sure_excess:
+    has_certain_excess = excess and not doubt
+    if proof.harm or is_loss or has_certain_excess:
         outcome = "accepted" if is_accepted else "failed"
 
     notes = [proof.evidence] if proof.harm else []
@@ -252,7 +251,7 @@ def _judge_count(
         metrics = check_own_metrics(shipper, scrapes, count.missing)
         extent = describe_extent(test, scenario, count)
 
-    counted_outputs = [title for title, output in measured.outputs.items() if output == count]
+    worst_outputs = [title for title, output in measured.outputs.items() if output == count]
     return ScenarioVerdict(
         scenario=scenario.name,
         outcome=outcome,
@@ -261,7 +260,7 @@ def _judge_count(
         evidence=_as_sentence(proof.evidence),
         notes=notes,
         metrics=metrics,
-        output=counted_outputs[0] if counted_outputs else "",
+        output=worst_outputs[0] if worst_outputs else "",
         outputs=measured.outputs,
         silent_outputs=list(measured.silent_outputs),
         excess_duplicates=excess,
@@ -277,7 +276,7 @@ def _is_incomplete(count: Count) -> bool:
     return bool(count.missing or count.stuck)
 
 
-def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperOutcome) -> str:
+def _find_doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperOutcome) -> str:
     """Return the reason why the count decides nothing, or an empty text."""
     count = measured.count
     if not count.written:
@@ -296,6 +295,7 @@ def _doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperO
             "so the missing ones may only be late."
         )
 
+    # A lack of CPU explains lines that are not sent yet, and files that were not read in time.
     may_have_been_too_slow = scenario.needs_speed and not result.steps_had_spare_cpu
     if result.saturation and (not count.lost or may_have_been_too_slow):
         return "The shipper may only have lacked CPU: test fewer shippers at once."
@@ -313,7 +313,7 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
 
     pause_s = measured.longer_pause_s
     if pause_s and (count.lost or count.never_arrived):
-        wait_s = pause_s + 15
+        wait_s = pause_s + 15  # The shipper also needs time to reconnect after its pause.
         yield (
             f"It may pause {pause_s:,.0f} s between retries, so some lines may still come; "
             f"--wait {wait_s:.0f} covers that."

@@ -1,7 +1,8 @@
 """Restates a loss in terms that hold outside the lab, such as `2 s of logs at each update`.
 
 The percentage of lost lines depends on the length of the scenario. The missing lines are therefore
-divided by the rate at which the pods wrote, and related to an occasion or to the outages.
+divided by the rate at which the pods wrote, and related to the event or outage that caused them.
+A *gap* is a run of consecutive missing lines.
 """
 
 from collections.abc import Sequence
@@ -11,7 +12,7 @@ from statistics import median
 
 from lab.shippers.results import Count, LinesSample, PlannedScenario, ShipperTest
 
-_OCCASIONS = {
+_EVENT_PHRASES = {
     "rolling-update": "at each update",
     "oversized-line": "with each oversized line",
     "topic-recreated": "at each deletion",
@@ -23,9 +24,9 @@ _OCCASIONS = {
     "pod-replaced": "at each replacement of a pod",
 }
 DELETED_LINES = 5000
-"""The pods of the step delete-pods write this many."""
+"""The pods of one `delete-pods` step write this many lines in all."""
 OLDEST_SHARE_MIN = 0.9
-"""A loss is that of the oldest lines only if this share of it is one gap."""
+"""The shipper has dropped its oldest lines if one early gap holds this share of the loss."""
 IN_FLIGHT_S_MAX = 5.0
 """That gap may begin this late, because the socket of a frozen server takes the first lines."""
 
@@ -49,7 +50,7 @@ class _Loss:
 
 
 def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -> str:
-    """Return the phrase for a loss, or an empty text if the count says it best."""
+    """Return the phrase for a loss, or "" if the number of lines is all that can be said."""
     lines_per_s = _lines_per_s(test.lines.get(planned.name, ()))
     kept_per_s = lines_per_s * (1 - count.filtered / max(1, count.written))
     if count.stuck or count.cut or not count.missing or not kept_per_s:
@@ -62,10 +63,10 @@ def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -
     )
 
     scenario = planned.original
-    if scenario in _OCCASIONS:
+    if scenario in _EVENT_PHRASES:
         if loss.is_of_oldest_lines and scenario.endswith("-in-outage"):
-            return f"all that it held {_OCCASIONS[scenario]}"
-        return f"{loss.amount} {_OCCASIONS[scenario]}"
+            return f"all that it held {_EVENT_PHRASES[scenario]}"
+        return f"{loss.amount} {_EVENT_PHRASES[scenario]}"
 
     # The pods of these steps write at another rate, so their lines cannot be turned into seconds.
     adds_pods = "delete-pods" in planned.steps or "run-short-lived-pods" in planned.steps
@@ -100,7 +101,7 @@ def _describe_loss_in_outages(test: ShipperTest, planned: PlannedScenario, loss:
         # The first line after the gap is the oldest that the shipper kept until the outage ended.
         _, until_s = outages[0]
         kept_age_s = until_s - began_s - loss.before_gap_s - loss.gap_s
-        if kept_age_s >= 10:
+        if kept_age_s >= 10:  # The age is rounded to tens of seconds.
             return f"what is older than about {round(kept_age_s, -1):.0f} s"
     return f"{loss.amount} in an outage of {total_s:.0f} s"
 

@@ -14,7 +14,7 @@ from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
 
 _MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
-"""These characters need a backslash. An underscore needs none inside a word."""
+"""This matches what Markdown would interpret. An underscore inside a word is harmless."""
 _ENTITIES = {
     "&": "&amp;",
     "<": "&lt;",
@@ -98,7 +98,7 @@ def _bold_if_failed(text: str, outcome: str) -> str:
 
 
 def _admitted_cell(shipper: ShipperVerdict) -> str:
-    """Return how many losses the shipper's metrics admitted, such as `2 of 5, 1 partly`."""
+    """Return how many losses showed in the shipper's own metrics, such as `2 of 5, 1 partly`."""
     answers = [verdict.metrics.admitted for verdict in shipper.scenarios if verdict.metrics]
     if not answers:
         return "-"
@@ -129,7 +129,7 @@ def _detail_lines(shipper: ShipperVerdict, fix_command: str) -> Iterator[str]:
 
 
 def escape(text: str) -> str:
-    """Return text that Markdown shows as it is, on one line. It must not begin a line."""
+    """Escape text for Markdown, as one line. The result is not safe at the start of a line."""
     return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
 
 
@@ -137,7 +137,7 @@ def with_code(text: str) -> str:
     """Escape the text, but keep the parts between backticks as code. Not for use in a table."""
     pieces = []
     for place, part in enumerate(re.split("(`[^`]+`)", text)):
-        is_code = place % 2 == 1
+        is_code = place % 2 == 1  # The split puts each match between two other parts.
         pieces.append(_on_one_line(part) if is_code else escape(part))
     return "".join(pieces)
 

@@ -29,10 +29,10 @@ _HEADING_LINES = 2
 
 
 def overview_lines(card: Scorecard, room: int, columns: int = screen.COLUMNS) -> list[StyledLine]:
-    """Return at most `room` lines. The advice gives way first, because the report has all of it."""
+    """Return at most `room` lines. The advice is cut first, because the report has all of it."""
     title = f"{wording.OUTCOME_TITLES[card.outcome]}:"
     answer = screen.wrap(f"{title} {wording.headline(card)}", 0, columns)
-    answer = screen.first_lines(answer, room // 4, "")
+    answer = screen.first_lines(answer, room // 4, "")  # Most of the room is kept for the body.
     remarks = _remark_lines(card, room // 3, columns)
 
     body_room = room - len(answer) - 1 - len(remarks)
@@ -51,7 +51,7 @@ def next_steps(
 ) -> list[tuple[str, str]]:
     """Return the commands to go on with, each with its purpose.
 
-    Only `verbose` offers a patch for an input file that the current folder does not have.
+    A command whose input file is missing would fail here, so it is shown only if `verbose`.
     """
     shippers_by_command: dict[str, list[str]] = {}
     for name, command in wording.fix_commands(plan, card, folder).items():
@@ -157,13 +157,13 @@ def _scenario_cells(verdict: ScenarioVerdict) -> list[str]:
 
 
 def _marked_table(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
-    """Align rows whose first cell is a mark, such as FAIL."""
+    """Align rows whose first cell is a mark, such as FAIL, which is padded to five columns."""
     joined_rows = [[f"{mark:<5}{name}", *cells] for mark, name, *cells in rows]
     return screen.table(joined_rows, "  ", columns)
 
 
 def _metrics_lines(shipper: ShipperVerdict, columns: int) -> list[str]:
-    """Say whether a team would have known of the losses."""
+    """Return the lines that say in which scenarios the shipper's own metrics showed the loss."""
     scenarios_by_answer: dict[str, list[str]] = {}
     for verdict in shipper.scenarios:
         if verdict.metrics:

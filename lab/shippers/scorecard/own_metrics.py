@@ -37,7 +37,7 @@ def check_own_metrics(
         return MetricsAnswer(admitted="unknown", sentence=sentence)
     if not shipper.has_metrics:
         return MetricsAnswer(admitted="no", sentence="No: the config does not turn its metrics on.")
-    if len(scrapes) < 2:
+    if len(scrapes) < 2:  # A rise needs two readings.
         sentence = "Its metrics did not answer at the pod's address."
         return MetricsAnswer(admitted="unknown", sentence=sentence)
 
@@ -45,8 +45,8 @@ def check_own_metrics(
     risen_losses = [name for name in metrics.losses if rises[name]]
     if risen_losses:
         counter = max(risen_losses, key=lambda name: rises[name])
-        is_whole = sum(rises[name] for name in metrics.losses) >= ADMITTED_SHARE_MIN * missing
-        admitted: Literal["yes", "partly"] = "yes" if is_whole else "partly"
+        is_covered = sum(rises[name] for name in metrics.losses) >= ADMITTED_SHARE_MIN * missing
+        admitted: Literal["yes", "partly"] = "yes" if is_covered else "partly"
         sentence = f"{admitted.title()}: {counter} rose by {rises[counter]:,.0f}. Alert on it."
         return MetricsAnswer(admitted=admitted, sentence=sentence, alert_on=counter)
 

@@ -33,7 +33,7 @@ CHART_HEIGHT_PX = 150
 
 
 def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> str:
-    """Render the report of the finished test in `folder` deterministically."""
+    """Return the report of the finished test in `folder`. The same test gives the same bytes."""
     fix_commands = wording.fix_commands(test.plan, card, folder)
     page, _ = _render(test, card, None, fix_commands)
     return page
@@ -48,7 +48,10 @@ def render_live_scorecard(history: History, label: str, version: str) -> tuple[s
 def _render(
     test: ShipperTest, card: Scorecard, live: dict[str, Any] | None, fix_commands: Mapping[str, str]
 ) -> tuple[str, str]:
-    """Return the page and its replaceable parts. `live` is None for a finished test."""
+    """Return the page, and the parts that a browser replaces while the test runs.
+
+    `live` has the label and version of a running test. If it is None, the parts are empty.
+    """
     is_live = live is not None
     axis = _time_axis(test, is_live=is_live)
     scenarios = [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]

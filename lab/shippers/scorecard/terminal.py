@@ -58,7 +58,7 @@ def plain_text(line: StyledLine) -> str:
 
 
 def cost_mark(cost: CostVerdict) -> str:
-    """Return the mark of a figure, or an empty text if it was not compared with a limit."""
+    """Return a cost's mark, or "" if it has no limit. Duplicates are marked in the scenarios."""
     if cost.limit is None or cost.name == "duplicates":
         return ""
     return MARKS[cost.outcome]

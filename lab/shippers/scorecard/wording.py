@@ -1,6 +1,7 @@
-"""Words the results of a shipper test, so that the terminal, the files and the page say the same.
+"""Builds the sentences on a shipper test that the terminal, the files and the page share.
 
-The functions go from the whole test, through one shipper, down to one scenario.
+The functions go from the whole test, through one shipper, down to one scenario. A shipper is
+*stuck* if it has stopped sending, and *harm* is damage other than a loss, such as a blocked output.
 """
 
 import os
@@ -56,17 +57,17 @@ def headline(card: Scorecard) -> str:
     if len(card.shippers) == 1:
         return summarize(card)
 
-    losing = 0
+    with_loss = 0
     outcomes_without_loss: list[str] = []
     for shipper in card.shippers:
         if any(verdict.is_loss for verdict in shipper.scenarios):
-            losing += 1
+            with_loss += 1
         else:
             outcomes_without_loss.append(shipper.outcome)
 
     # Only the first clause names the total.
     total = pluralize(len(card.shippers), "shipper")
-    clauses = [f"{losing} of {total} lost lines"] if losing else []
+    clauses = [f"{with_loss} of {total} lost lines"] if with_loss else []
     for outcome, phrase in (("failed", "failed without a loss"), ("unknown", "got no verdict")):
         count = outcomes_without_loss.count(outcome)
         if count and clauses:
@@ -79,7 +80,7 @@ def headline(card: Scorecard) -> str:
 
 
 def remarks(card: Scorecard) -> Iterator[str]:
-    """Yield the sentences below the scorecard, on all nodes, exploration and coverage."""
+    """Yield the closing remarks on `--all-nodes`, `--explore` and untried scenarios."""
     for shipper in card.shippers:
         yield from _remarks_on_all_nodes(shipper)
 
@@ -106,10 +107,10 @@ def _remarks_on_all_nodes(shipper: ShipperVerdict) -> Iterator[str]:
             copies_by_scenario.setdefault(verdict.copy_of, []).append(verdict)
 
     for name, copies in copies_by_scenario.items():
-        losing = sum(verdict.is_loss for verdict in copies)
+        with_loss = sum(verdict.is_loss for verdict in copies)
         unknown = sum(verdict.outcome == "unknown" for verdict in copies)
         nodes = pluralize(len(copies), "node")
-        result = f"In {name}, {shipper.name} lost lines on {losing} of {nodes}"
+        result = f"In {name}, {shipper.name} lost lines on {with_loss} of {nodes}"
         yield f"{result}, and has no verdict on {unknown}." if unknown else f"{result}."
 
 
@@ -125,7 +126,7 @@ def fix_commands(plan: Plan, card: Scorecard, folder: Path) -> dict[str, str]:
 
 
 def _derive_fix_command(plan: Plan) -> str:
-    """Return the fix command for a test that has stored none, if possible from the test's own."""
+    """Derive the fix command from the test's command, for a history that stores none."""
     words = plan.command.split()
     tests_one_input = len(plan.shippers) == 1 and words[:3] == ["lab", "shipper", "test"]
     if tests_one_input and _OPTIONS_THAT_FIX_LACKS.isdisjoint(words):
@@ -139,7 +140,7 @@ def shell_path(path: Path) -> str:
 
 
 def describe_shipper(shipper: ShipperVerdict) -> str:
-    """Return a shipper's result as a predicate, such as `lost no line in 4 scenarios`."""
+    """Return the words that follow a shipper's name, such as `lost no line in 4 scenarios`."""
     applicable = sum(verdict.outcome != "skipped" for verdict in shipper.scenarios)
     total = pluralize(applicable, "scenario")
     unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)

@@ -16,12 +16,12 @@ LONG_SIZES = {100: 20_000, 200: 40_000, 300: 300_000}
 They are above the runtime's limit, and above common buffers of 32 and 256 KB.
 """
 OVERSIZED_NUMBER = 205
-"""The line with this number is written together with the lines around it."""
+"""The oversized line has this number, so that it shares one write with its neighbours."""
 OVERSIZED_BYTES = 2_000_000
 """The line still has more than 1 MiB after compression."""
 WRITE_TIMEOUT_S = 20.0
-_PIECE = "^[^ ]* stdout P "
-"""This matches a log entry whose line continues in the next."""
+_PARTIAL_ENTRY = "^[^ ]* stdout P "
+"""This grep pattern matches a partial (P) entry of the runtime's log, which the next continues."""
 
 
 class WriteLongLines(Step):
@@ -64,7 +64,7 @@ class WriteOversizedLine(Step):
 
 
 def _write_and_count_splits(
-    context: ScenarioContext, sizes: Mapping[int, int], label: str, after_s: float
+    context: ScenarioContext, sizes: Mapping[int, int], label: str, pause_after_s: float
 ) -> Generator[None, None, int]:
     """Write lines of these sizes, numbered from now, and return how often the runtime split one."""
     before = context.written()
@@ -77,5 +77,5 @@ def _write_and_count_splits(
         return 0
 
     context.observer.mark(label)
-    yield from context.sleep(max(after_s, 1.0))
-    return context.testbed.count_in_log(context.node, context.pods[0], _PIECE)
+    yield from context.sleep(max(pause_after_s, 1.0))
+    return context.testbed.count_in_log(context.node, context.pods[0], _PARTIAL_ENTRY)

@@ -1,7 +1,7 @@
 """Has the steps that begin and end an outage of the scenario's node.
 
-An outage lasts through the following steps, so its proof is only taken when it ends. The proof is
-that no heartbeat arrived which the pod wrote after the outage had begun.
+The pod writes numbered *heartbeat* lines all the time. An outage is proven if none that it wrote
+after the start has arrived. It lasts through later steps, so that is only checked when it ends.
 """
 
 from typing import ClassVar
@@ -16,7 +16,7 @@ from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 UNTALLIED_HEARTBEATS = 5
-"""A writer raises its tally after each write, so a few heartbeats can be under way uncounted."""
+"""A pod counts its lines after it has written them, so this many heartbeats may be uncounted."""
 
 
 class OutageStep(Step):
@@ -39,27 +39,27 @@ class _BlockPackets(OutageStep):
         begun_s = context.clock.now_s()
 
         def prove() -> Proofs:
-            return self._prove(context, begun_s, last_before)
+            return self._prove(context, begun_s, last_allowed)
 
         fault = CutOffNode(
             fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses
         )
         context.begin_outage(self.label, [fault], prove)
         # The last heartbeat that may still arrive is known only once the fault is in place.
-        last_before = context.written(heartbeats) + UNTALLIED_HEARTBEATS
+        last_allowed = context.written(heartbeats) + UNTALLIED_HEARTBEATS
 
         context.keep_writing()
         yield from context.sleep(self.seconds)
         return None
 
-    def _prove(self, context: ScenarioContext, begun_s: float, last_before: int) -> Proofs:
+    def _prove(self, context: ScenarioContext, begun_s: float, last_allowed: int) -> Proofs:
         heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
         took_s = context.clock.now_s() - begun_s
 
         proofs = {}
         for name, arrivals in context.testbed.arrivals.items():
             outputs = arrivals.by_output.values()
-            is_cut = all(lines.highest_number(heartbeats) <= last_before for lines in outputs)
+            is_cut = all(lines.highest_number(heartbeats) <= last_allowed for lines in outputs)
             if is_cut:
                 evidence = f"{self.label} for {took_s:.0f} s, and no new line arrived in that time."
             else:

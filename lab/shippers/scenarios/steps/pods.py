@@ -101,9 +101,9 @@ class CrashContainer(Step):
     def run(self, context: ScenarioContext) -> Running:
         pod = context.pods[0]
         restarts_before = context.testbed.writer_pod(pod).restarts
-        last = context.written() + 2 * int(LINES_PER_S)
-        context.write(Order(LINES_PER_S, crash_after=last))
-        yield from context.wait_for(lambda: context.written() >= last, START_TIMEOUT_S)
+        last_line = context.written() + 2 * int(LINES_PER_S)  # The crash comes in 2 s.
+        context.write(Order(LINES_PER_S, crash_after=last_line))
+        yield from context.wait_for(lambda: context.written() >= last_line, START_TIMEOUT_S)
         context.observer.mark("Container crashed")
 
         def has_restarted() -> bool:

@@ -15,12 +15,12 @@ from lab.shippers.scenarios.steps.outages import OutageStep
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
-FIELD_S = 5.0
+FIELD_S = 5.0  # The pod logs the field with each type for this long.
 BURST_LINES = 9000
 BURST_TEXT_BYTES = 900
 """The burst has 9 MB, which is twice the usual limit of a request and fits into one log file."""
 FROZEN_S = 1.0
-"""The runtime needs less time than this to copy the last lines into the file."""
+"""The shippers stay frozen this long after the burst, until the runtime has stored all of it."""
 WRITE_TIMEOUT_S = 20.0
 _LABELS = {"login": "Login refused", "bulk-items": "Bulk items fail"}
 
@@ -112,6 +112,7 @@ class WriteBurst(Step):
         freeze = FreezeNodeShippers(fault="freeze-node-shippers", node=context.node)
         thaw = context.observer.inject(freeze)
 
+        # The rate is so high that the pod writes all lines at once.
         context.write(Order(100 * BURST_LINES, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
         is_written = yield from context.wait_for(lambda: context.written() >= last, WRITE_TIMEOUT_S)
         context.write()

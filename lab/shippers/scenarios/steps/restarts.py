@@ -1,6 +1,6 @@
 """Has the steps that restart the shippers on the scenario's node.
 
-Every shipper under test has a pod on that node, so each gets a proof of its own.
+Every shipper under test has a pod on that node, so each gets its own `Proof` of the restart.
 """
 
 from lab.shippers.results import Proof
@@ -15,7 +15,7 @@ A container that was killed before restarts after 10 to 40 s.
 """
 READY_TIMEOUT_S = 15.0
 """A shipper may not become ready while its destination is away, and is updated all the same."""
-KILLED_EXIT_CODE = 137
+KILLED_EXIT_CODE = 137  # This is 128 plus the number of SIGKILL.
 
 
 class UpdateShipper(Step):
@@ -43,7 +43,7 @@ class UpdateShipper(Step):
 
         took_s: dict[str, float] = {}
 
-        def all_replaced() -> bool:
+        def poll_replacements() -> bool:
             for name, pods in testbed.shipper_pods(node).items():
                 if name in old_pods and _is_replaced(old_pods[name], pods):
                     took_s.setdefault(name, context.clock.now_s() - begun_s)
@@ -51,7 +51,7 @@ class UpdateShipper(Step):
 
         longest_grace_s = max((pod.grace_s for pod in old_pods.values()), default=0)
         timeout_s = longest_grace_s + START_TIMEOUT_S
-        yield from context.wait_for(all_replaced, timeout_s)
+        yield from context.wait_for(poll_replacements, timeout_s)
         yield from context.wait_for(lambda: testbed.shippers_are_ready(node), READY_TIMEOUT_S)
         yield from context.sleep(self.seconds)
 
@@ -87,13 +87,13 @@ class KillShipperStep(Step):
             has_restarted = pod.restarts > restarts_before.get(pod.uid, pod.restarts)
             return has_restarted and pod.last_exit_code == KILLED_EXIT_CODE
 
-        def all_restarted() -> bool:
+        def poll_restarts() -> bool:
             for name, pods in testbed.shipper_pods(node).items():
                 if any(is_back_after_kill(pod) for pod in pods):
                     restarted.add(name)
             return restarted == testbed.deployments.keys()
 
-        yield from context.wait_for(all_restarted, START_TIMEOUT_S)
+        yield from context.wait_for(poll_restarts, START_TIMEOUT_S)
         yield from context.sleep(self.seconds)
         return {name: _prove_kill(is_restarted=name in restarted) for name in testbed.deployments}
 

@@ -1,7 +1,8 @@
 """Has the steps that provoke the side effects of long retries and large buffers.
 
 The settings that prevent a loss can make a shipper hang on a busy node, block a healthy output, or
-send duplicates without end. These steps show whether that happens.
+send duplicates without end. These steps show whether that happens. An output counts as working
+while the pod's *heartbeats*, which are numbered lines at a steady rate, arrive through it.
 """
 
 from collections.abc import Sequence
@@ -22,7 +23,7 @@ from lab.shippers.testbed import Order
 
 BUSY_PODS = 40
 OTHER_POD_ORDER = Order(5.0)
-"""At this rate, each pod has new lines at every flush."""
+"""The extra pods write 5 lines a second, so that each has new lines at every flush."""
 BLOCKED_S = 15.0
 """A healthy output is blocked if it delivers nothing for this long, plus the flush interval."""
 ENDLESS_REPEATS = 6
@@ -111,7 +112,7 @@ class WriteRejectedLine(Step):
 
     def run(self, context: ScenarioContext) -> Running:
         count_rejections = count_from_now(context, "rejected-line")
-        number = context.written() + 2 * int(LINES_PER_S)
+        number = context.written() + 2 * int(LINES_PER_S)  # This line is written in 2 s.
         context.write(Order(LINES_PER_S, texts={number: REJECTED_TEXT}))
         context.rejected_lines.add(number)
         context.observer.mark("Line rejected")

@@ -16,7 +16,8 @@ from lab.logs.destinations.servers import Feature, servers_of
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 
 Running = Generator[None, None, Proofs | None]
-"""A step returns its proof, unless that comes at the end of an outage."""
+"""A running step yields while it waits. It returns its proof, or None if it begins or ends an
+outage, whose proof is recorded when the outage ends."""
 STEP_S_MAX = 1800.0
 
 
@@ -53,12 +54,11 @@ class Step(BaseModel, ABC):
 
     @property
     def needs(self) -> Feature | None:
-        """Return what a destination must have for this step."""
+        """Return the feature that a destination must have for this step, or None if any will do."""
         return None
 
     @property
     def duration_s(self) -> float:
-        """Return how long the step usually takes."""
         return self.action_s + self.seconds
 
     def why_not_applicable(self, deployment: Deployment) -> str:

@@ -49,4 +49,3 @@ _ALL: tuple[type[Step], ...] = (
     WriteRejectedLine,
 )
 STEPS: Mapping[str, type[Step]] = {step.name: step for step in _ALL}
-"""This has the class of each step by its name in a scenario file, such as `cut-off`."""

@@ -18,15 +18,14 @@ BACKLOG_ORDER = Order(500.0, text_bytes=(40, 115, 60, 200, 80, 40, 115, 400, 60,
 With the runtime's prefixes this is less than 175 KB a second, so a file lasts over a minute.
 """
 BACKLOG_SHARE_MIN = 0.92
-"""In 220 s, this share of the lines exceeds the largest default queue, librdkafka's 100,000."""
+"""The pod must write this share of its lines. In 220 s, that overfills librdkafka's 100,000."""
 FAST_ORDER = Order(750.0, text_bytes=(900,))
 ROTATION_S = 20.0
-"""`FAST_ORDER` fills 10 MiB in 14 s, and the kubelet looks every 10 s."""
+"""`FAST_ORDER` fills 10 MiB in 14 s, and the kubelet checks the size every 10 s."""
 FULL_LOG_LINES = 38_000
 """These lines take 9 MB, so the kubelet does not rotate the file yet."""
 FULL_LOG_LINES_PER_S = 4000.0
-LOOK_INTERVAL_S = 2.0
-"""The lab looks for newly rotated files this often."""
+ROTATION_POLL_S = 2.0
 
 
 class Write(Step):
@@ -105,7 +104,7 @@ class RotateLog(Step):
         rotations = 0
 
         while rotations < self.times and context.clock.now_s() < deadline_s:
-            yield from context.sleep(LOOK_INTERVAL_S)
+            yield from context.sleep(ROTATION_POLL_S)
             new_files = _rotated_files(context) - seen
             if new_files:
                 context.observer.mark("Log rotated")
