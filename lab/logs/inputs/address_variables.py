@@ -21,7 +21,7 @@ VARIABLE = re.compile(
     r"\$\{(?:env:)?(?P<braces>\w+)(?::-?(?P<default>[^}]*))?\}"
     r"|`(?P<backticks>\w+)`|\$\((?P<parentheses>\w+)\)|%\{(?P<percent>\w+)\}"
 )
-"""This matches a variable in any of the usual notations. `variable_name` returns its name."""
+"""This matches a variable as ${A}, ${env:A}, ${A:-default}, $(A), %{A}, or in backticks."""
 _ADDRESS_NAME = re.compile(r"(?i)(?:URL|URI|ENDPOINT)$")
 _ADDRESS_KEY = re.compile(r"(?i)(?<!proxy_)(?:url|uri|endpoint|address)s?[\"']?\s*[:=]\s*[\"'\[]*$")
 _END_OF_HOST = re.compile(r":[0-9]|[/\"'\s]|$")
@@ -48,7 +48,7 @@ class AddressVariable:
 
     @property
     def role(self) -> Role:
-        """Return the role by which the lab makes up a value, if the kind of server is known."""
+        """Return the sort of value that the lab must make up. A whole URL is taken for Loki's."""
         if self.part == "url":
             return "loki_url"
         return "url" if self.part == "base" else "host"
@@ -65,7 +65,7 @@ class AddressVariable:
 
 
 def variable_name(match: re.Match[str]) -> str:
-    """Return the name in a match of `VARIABLE`."""
+    """Return the name in a match of `VARIABLE`, such as "HOST" for `${HOST:-loki}`."""
     return match["braces"] or match["backticks"] or match["parentheses"] or match["percent"]
 
 
@@ -96,9 +96,9 @@ def _as_address(
     after = match.string[match.end() :]
 
     kind = kind_of_block
-    rest = _PORT_AND_PATH.match(after)
-    if rest and rest["path"]:
-        kind = Url("", path=rest["path"]).kind_by_path or kind_of_block
+    url_end = _PORT_AND_PATH.match(after)
+    if url_end and url_end["path"]:
+        kind = Url("", path=url_end["path"]).kind_by_path or kind_of_block
 
     if before.endswith(("://", "@")) and _END_OF_HOST.match(after):
         return AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
@@ -119,9 +119,9 @@ def variable_for_server(
         if variable.kind == kind:
             return variable
 
-    of_any_kind = [variable for variable in unset if variable.kind is None]
-    for_logs = [variable for variable in of_any_kind if re.search("(?i)log|loki", variable.name)]
-    fitting = for_logs or of_any_kind
+    of_unknown_kind = [variable for variable in unset if variable.kind is None]
+    for_logs = [address for address in of_unknown_kind if re.search("(?i)log|loki", address.name)]
+    fitting = for_logs or of_unknown_kind
     if len(fitting) > 1:
         names = [variable.name for variable in fitting]
         cause = (
@@ -133,7 +133,7 @@ def variable_for_server(
 
 
 def with_kind_of_block(lines: Sequence[Text]) -> Iterator[tuple[Text, OutputKind | None]]:
-    """Yield each line with the kind of server that it names, if its key and its block tell that."""
+    """Yield each line with "loki" if it sets the URL in a Loki client's block, or else None."""
     block_header = ""
     for line in lines:
         is_nested = line[:1].isspace() or line.startswith("- ")

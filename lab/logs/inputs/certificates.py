@@ -30,10 +30,10 @@ FLUENT_BIT_TRUST_STORE = "/etc/ssl/certs/ca-bundle.crt"
 """Fluent Bit's own TLS client reads this file instead, and ignores SSL_CERT_FILE
 (include/fluent-bit/tls/flb_tls_info.h)."""
 
-_Owner = Literal["ca", "broker", "client"]
+_Owner = Literal["ca", "broker", "client"]  # "broker" stands for the lab's HTTP servers too.
 _CA_NAME = "Cascade Lab CA"
 _LAB_BROKER_NAMES = ("kafka", "kafka.lab", "kafka.lab.svc", LAB_BROKER_HOST)
-_DESCRIPTIONS = {
+_DESCRIPTION_BY_ROLE = {
     "ca": "the lab's CA certificate",
     "certificate": "a client certificate from the lab's CA",
     "key": "a client key of the lab",
@@ -44,7 +44,7 @@ _PEM_LINE_BREAK = r"(?:\s|\\[nr])+"
 
 
 def supply_certificates(container: Container, settings: Settings) -> BrokerCertificate | None:
-    """Give the container the lab's certificates. Return the servers' own if an output uses TLS."""
+    """Give the container the lab's certificates. Return the servers' one, or None without TLS."""
     _replace_tls_files(container, settings)
     if settings.public_ca:
         _replace_trust_store(container, settings)
@@ -62,7 +62,7 @@ def _replace_tls_files(container: Container, settings: Settings) -> None:
         if file.inline:
             _replace_inline(draft.objects, file)
             draft.substitutions.append(
-                f"The inline PEM text of {output} is replaced by {_DESCRIPTIONS[file.role]}."
+                f"The inline PEM text of {output} is replaced by {_DESCRIPTION_BY_ROLE[file.role]}."
             )
         else:
             roles_by_path.setdefault(file.value, []).append(file.role)
@@ -71,7 +71,7 @@ def _replace_tls_files(container: Container, settings: Settings) -> None:
         pems = [_client_pem(role) for role in sorted(roles, key=_ORDER_IN_FILE.index)]
         container.provide_file(path, "".join(pems))
 
-        contents = join_with_and([_DESCRIPTIONS[role] for role in roles])
+        contents = join_with_and([_DESCRIPTION_BY_ROLE[role] for role in roles])
         draft.substitutions.append(f"The file {path} gets {contents}.")
 
 
@@ -105,7 +105,7 @@ def _server_certificate(settings: Settings) -> BrokerCertificate | None:
 
 
 def _files_of_other_plugins(container: Container, settings: Settings) -> list[TlsFile]:
-    """Return the files that other plugins need to start, if they are missing or from a Secret."""
+    """Return the TLS files of plugins besides the outputs, if they are missing or in a Secret."""
     paths_of_outputs = {file.value for file in settings.tls_files}
 
     files = []
@@ -153,7 +153,6 @@ def _with_lab_pem(text: str, file: TlsFile) -> str:
 
 
 def _client_pem(role: TlsRole) -> str:
-    """Return the PEM text that the shipper gets for a file with this role."""
     if role == "key":
         return _private_key_pem("client")
     return _issue("ca" if role == "ca" else "client", ())

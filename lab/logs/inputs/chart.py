@@ -36,7 +36,7 @@ from lab.logs.inputs.selection import SERVED_KINDS
 KUBERNETES_VERSION = "1.34.3"
 """Charts choose API versions by this. A test keeps it equal to the version of the lab's nodes."""
 
-_ADVICE_BY_ERROR = {
+_ADVICE_BY_PHRASE = {
     "missing in charts/": "download the chart's dependencies: helm dependency update {chart}",
     "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
     "invalid release name": (
@@ -62,7 +62,7 @@ class _InlineValues(WrappedValues):
 
 
 def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
-    """Return the values that are written in a wrapper as a values file."""
+    """Return values that are a part of another file, such as Flux's HelmRelease, as a file."""
     return _InlineValues("", label, json.dumps(tree, ensure_ascii=False), origin)
 
 
@@ -92,7 +92,7 @@ def render(release: Release, helm: str) -> TextFile:
 
 
 def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
-    """Return a file of the release's chart, or None if the chart has no such file."""
+    """Return a file of the chart, or None if it has no such file. A remote chart is downloaded."""
     label = f"{name} in the chart of {release.label}"
     if release.is_local and Path(release.chart).is_dir():
         path = Path(release.chart, name)
@@ -123,11 +123,11 @@ def local_chart(release: Release, folder: Path, helm: str) -> Path:
         result = _run_helm(helm, release, ["pull", f"--destination={folder}"])
         if result.code:
             raise _helm_error(release, result.err)
-    return next(folder.iterdir(), Path(release.chart))
+    return next(folder.iterdir(), Path(release.chart))  # For a local chart, the folder is empty.
 
 
 def default_values(release: Release, helm: str) -> dict[str, Any]:
-    """Return the chart's own values, or none if they cannot be read."""
+    """Return the chart's values.yaml, or {} if it is unreadable. Helm may download the chart."""
     with suppress(Refused):
         if release.is_local:
             file = read_from_chart(release, "values.yaml", helm)
@@ -156,7 +156,7 @@ def chart_name(chart: str) -> str:
 
 
 def chart_content(chart: Path) -> Iterator[bytes]:
-    """Yield the files that define a chart. Its folder may also hold the results of runs."""
+    """Yield the files that define a chart, and no others: its folder may hold test results."""
     nested = sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])
     for path in [chart, chart / "Chart.yaml", chart / "values.yaml", *nested]:
         if path.is_file():
@@ -239,12 +239,11 @@ def _short_message(stderr: str) -> str:
     message = "\n         ".join(lines[:12]).removeprefix("Error: ")
 
     # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of a value
-    # that it cannot convert.
+    # that it cannot convert. Both may show a secret.
     return re.sub(r"map\[.*|`[^`]*`", "...", message)[:1500]
 
 
 def _secrets_of(release: Release) -> set[str]:
-    """Return everything in a release's values that may be a secret."""
     secrets = set(release.secrets)
     for file in release.values:
         secrets.update(credentials_in_tree(yaml_documents(file)))
@@ -267,7 +266,7 @@ def _advice_for(release: Release, stderr: str) -> str:
         return release.advice
 
     chart = shown_path(Path(release.chart)) if release.is_local else release.chart
-    for phrase, advice in _ADVICE_BY_ERROR.items():
+    for phrase, advice in _ADVICE_BY_PHRASE.items():
         if phrase in stderr:
             return advice.format(chart=chart)
     return "correct the values or the chart"

@@ -1,8 +1,7 @@
 """Reads a config file that comes without manifests, and wraps it in a DaemonSet as a chart would.
 
-`inspect_config` only reads and checks the config, which is enough for an experiment.
-`wrap_config` also builds the objects that run it. A config that is written for the lab can use
-the lab's variables, such as `KAFKA` and `LOG_FILE`.
+`inspect_config` only reads and checks the config. `wrap_config` also builds the objects that run
+it. A config that is written for the lab can use the lab's variables, such as `KAFKA`.
 """
 
 import difflib
@@ -60,9 +59,7 @@ class InspectedConfig:
     """Holds what a config file says.
 
     Args:
-        settings: the brokers, topics, inputs and state paths.
         files: the config and the files that it refers to, with their paths in the container.
-        used_variables: the variables that the config reads.
         unknown_variables: the used variables that are neither given nor have a default.
     """
 
@@ -154,7 +151,7 @@ def _inspect(
     *,
     kafka_only: bool,
 ) -> InspectedConfig:
-    main = TextFile(_main_path(file, config_format), file.label, file.text)
+    main = TextFile(_path_in_container(file, config_format), file.label, file.text)
     files = LocalFiles(folder, main)
 
     # Variables are looked up in a container, so the config gets a temporary one.
@@ -201,8 +198,7 @@ def _refuse_misspelt_variables(
             )
 
 
-def _main_path(file: TextFile, config_format: Format) -> str:
-    """Return the config's path in the container."""
+def _path_in_container(file: TextFile, config_format: Format) -> str:
     stem, suffix = posixpath.splitext(config_format.default_config)
     lines = [line.lstrip() for line in file.lines()]
 
@@ -218,7 +214,7 @@ def _main_path(file: TextFile, config_format: Format) -> str:
 
 
 def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
-    """Return a container of a program. It starts like the lab's stock shipper, if there is one."""
+    """Return a container for a program, with the image and command of `SHIPPERS` if it is there."""
     spec: Object = {"name": config_format.name}
     if stock := SHIPPERS.get(config_format.name):
         spec.update(image=stock.image, command=list(stock.command))
@@ -234,7 +230,7 @@ def _shipper_container_spec(
     file: TextFile, config_format: Format, name: str, lab_variables: Mapping[str, str]
 ) -> Object:
     """Return the container that runs this config, still without mounts."""
-    main_path = _main_path(file, config_format)
+    main_path = _path_in_container(file, config_format)
     variables = {**lab_variables, "CONFIG_FILE": main_path}
     if config_format.name == "fluentd":
         variables["FLUENTD_CONF"] = posixpath.basename(main_path)
@@ -242,7 +238,7 @@ def _shipper_container_spec(
     spec = _container_spec(config_format, variables)
     spec["workingDir"] = posixpath.dirname(main_path)
 
-    # A stock config may need its own options.
+    # A config that comes with the lab may need its own options.
     stock = SHIPPERS.get(name)
     if stock and stock.config == file.label:
         spec["command"] = list(stock.command)

@@ -16,21 +16,18 @@ from lab.logs.formats.tree import Setting
 from lab.logs.inputs.unfilled_values import placeholder_warnings, refuse_guesses
 from lab.logs.inputs.variables import ContainerVariables
 
-_DOCKER_INPUTS = {
+_DOCKER_ONLY_INPUTS = {
     ("filebeat", "docker"): (
         "reads Docker's JSON files",
         "`container` or `filestream` with the path /var/log/containers/*.log",
     ),
     ("vector", "docker_logs"): ("reads from the Docker daemon", "`kubernetes_logs`"),
 }
-"""For a program and an input that needs Docker, this has what it does and what replaces it."""
+"""This maps `(program, input)` to what the input does, and to the input to use instead."""
 
 
 class NoOutput(Refused):
-    """The config has no output that the lab can serve.
-
-    For a chart, a misspelt key in the values is the usual cause.
-    """
+    """The lab can serve none of the config's outputs, often because of a typo in chart values."""
 
 
 def read_checked(
@@ -40,7 +37,7 @@ def read_checked(
     variables: ContainerVariables,
     label: str,
 ) -> Setting | None:
-    """Read a config into the reader's settings, and return its tree if the format has one.
+    """Fill `reader.settings` from a config. Return its syntax tree, if the format keeps one.
 
     Raises:
         Refused: the config has a mistake or an unfilled value, has no output that the lab can
@@ -50,7 +47,7 @@ def read_checked(
     try:
         tree = config_format.read_config(paths, reader)
     finally:
-        # An unfilled value is the true reason for any error of the parser, so it replaces that.
+        # An unfilled value can make the parser fail, so an error raised here replaces the parser's.
         settings.warnings += placeholder_warnings(reader.opened)
         refuse_guesses(reader.opened, variables, config_format)
 
@@ -81,8 +78,8 @@ def refuse_unserved_outputs(settings: Settings, program: str, label: str) -> Non
 def _no_file_input_error(settings: Settings, config_format: Format, label: str) -> Refused:
     inputs = list(dict.fromkeys(settings.other_inputs))
     for name in inputs:
-        if (config_format.name, name) in _DOCKER_INPUTS:
-            behaviour, replacement = _DOCKER_INPUTS[config_format.name, name]
+        if (config_format.name, name) in _DOCKER_ONLY_INPUTS:
+            behaviour, replacement = _DOCKER_ONLY_INPUTS[config_format.name, name]
             cause = f"the input {name} {behaviour}, and the lab's nodes run containerd"
             return mistake(name, cause, f"use the input {replacement}")
 

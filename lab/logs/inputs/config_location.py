@@ -27,7 +27,7 @@ _SHELL_VARIABLE = re.compile(r"\$\{(?P<braces>\w+)(?::?-(?P<default>[^}]*))?\}|\
 _ALL_SCRIPT_ARGUMENTS = re.compile(r'"?\$[@*]"?')
 _OTHER_PROVIDER = re.compile(r"[a-z][a-z0-9+]+:")
 """The Collector also takes a config from `env:`, `yaml:`, `https:` and other providers."""
-_UNREAD_OPTIONS = "--program other --destination KIND=URL"
+_SKIP_CONFIG_OPTIONS = "--program other --destination KIND=URL"
 """With these options the lab runs a shipper without reading its config."""
 
 
@@ -61,14 +61,14 @@ def locate_config(
             f"use {container.draft.label}",
             f"{config_format.title} takes its config from `{providers[0]}:`, "
             "and the lab reads only files",
-            f"mount the config from a ConfigMap, or leave it unread: {_UNREAD_OPTIONS}",
+            f"mount the config from a ConfigMap, or leave it unread: {_SKIP_CONFIG_OPTIONS}",
         )
     for provider in providers:
         location.warnings.append(
             f"The lab does not read the part of the config that comes from `{provider}:`."
         )
 
-    for name in file_names or [""]:
+    for name in file_names or [""]:  # The empty name stands for the format's default config.
         paths = _possible_paths(name, location, config_format)
         if path := next(filter(container.find, paths), None):
             location.paths.append(path)
@@ -91,12 +91,12 @@ def _read_command_line(
     folder = container.spec.get("workingDir") or "/"
     if script := _script_text(container, words):
         commands = _split_script(script, variables)
-        words, folder = _find_start(commands, folder, config_format)
+        words, folder = _find_start_command(commands, folder, config_format)
 
     # A short option may be joined to its path, as in `-c/etc/fluent-bit.conf`.
     path_options = (*config_format.config_options, *config_format.working_folder_options)
-    joined = tuple(f"{option}/" for option in path_options if len(option) == 2)
-    words = [f"{word[:2]}={word[2:]}" if word.startswith(joined) else word for word in words]
+    prefixes = tuple(f"{option}/" for option in path_options if len(option) == 2)
+    words = [f"{word[:2]}={word[2:]}" if word.startswith(prefixes) else word for word in words]
 
     folder_changes = option_values(words, config_format.working_folder_options)
     return ConfigLocation(words, posixpath.join(folder, *folder_changes))
@@ -125,7 +125,7 @@ def _words_after_shell(words: Sequence[str]) -> list[str] | None:
 
 
 def _split_script(script: str, variables: ContainerVariables) -> list[list[str]]:
-    """Split a script into commands and their words. Quotes are dropped, and group nothing."""
+    """Split a script into commands and their words. Even a quoted space separates words."""
     values = variables.values(from_secrets=False)
 
     def value_of(variable: re.Match[str]) -> str:
@@ -140,7 +140,7 @@ def _split_script(script: str, variables: ContainerVariables) -> list[list[str]]
     return commands
 
 
-def _find_start(
+def _find_start_command(
     commands: Sequence[list[str]], folder: str, config_format: Format
 ) -> tuple[list[str], str]:
     """Return the last command of a script that starts the program, and the folder that it runs in.
@@ -176,7 +176,7 @@ def _named_configs(
         if config_format.folder_variable:
             folders = [variables.get(Text(config_format.folder_variable), "", "")]
 
-    # Only Vector has options for folders, and only Vector takes lists.
+    # Only Vector has options for folders, and only Vector takes lists. "\0" splits nothing.
     separator = "," if config_format.folder_options else "\0"
     for value in files:
         yield from (name for name in value.split(separator) if name)
@@ -226,12 +226,11 @@ def _mounted_configs(container: Container, config_format: Format) -> list[str]:
 def _not_found_error(
     container: Container, config_format: Format, path: str, arguments: Sequence[str]
 ) -> Refused:
-    """Explain why the input has no config at the path that the program reads."""
     tried = f"use {container.draft.label}"
     shipper = f"{config_format.title} in the {title(container.workload)}"
     if config_format.name == "fluent-bit" and any(option_values(arguments, ("-o", "--output"))):
         cause = f"{shipper} has its outputs on the command line, which the lab does not read"
-        return Refused(tried, cause, f"add {_UNREAD_OPTIONS}")
+        return Refused(tried, cause, f"add {_SKIP_CONFIG_OPTIONS}")
 
     reads = f"{shipper} reads its config from {path}"
     if mounted_objects := projections(container.mount_of(path).volume):
@@ -255,6 +254,6 @@ def _not_found_error(
         advice = (
             "mount the config from a ConfigMap, or give the file itself and "
             f"--image {container.spec['image']}; "
-            f"or run the image's config unread: {_UNREAD_OPTIONS}"
+            f"or run the image's config unread: {_SKIP_CONFIG_OPTIONS}"
         )
     return Refused(tried, cause, advice)

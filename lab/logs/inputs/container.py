@@ -1,7 +1,8 @@
 """Shows a container's files as its program would see them, and adds the files of the lab.
 
 No container runs while an input is read. The files are worked out from the pod's mounts and
-volumes, and from the ConfigMaps and Secrets in the draft. The files of the image are unknown.
+volumes, and from the ConfigMaps and Secrets in the *draft*, which holds the user's objects and is
+changed in place. The files of the image are unknown.
 """
 
 import posixpath
@@ -41,7 +42,7 @@ class Mount(NamedTuple):
 
 
 class Projection(NamedTuple):
-    """Names a Secret or a ConfigMap in a volume. `keys_by_file` is empty if all keys are files."""
+    """Names a Secret or a ConfigMap in a volume. An empty `keys_by_file` mounts all its keys."""
 
     kind: str
     name: str
@@ -62,7 +63,6 @@ class Container:
 
     @property
     def pod(self) -> Object:
-        """Return the spec of the container's pod."""
         return pod_spec(self.workload)
 
     @property
@@ -71,11 +71,9 @@ class Container:
 
     @property
     def command_line(self) -> list[str]:
-        """Return the command and the arguments as they are written."""
         return [*self.spec.get("command", ()), *self.spec.get("args", ())]
 
     def env_without(self, *names: str) -> list[Object]:
-        """Return the entries of `env`, except those for these variables."""
         return [entry for entry in self.spec.get("env", ()) if entry["name"] not in names]
 
     def entries(self, kind: str, name: str) -> dict[str, str]:
@@ -149,7 +147,6 @@ class Container:
         return files
 
     def files(self) -> list[TextFile]:
-        """Return all files from Secrets and ConfigMaps."""
         return self.find("/**")
 
     def may_be_in_image(self, path: str) -> bool:
@@ -157,7 +154,7 @@ class Container:
         return not projections(self.mount_of(path).volume)
 
     def missing_object(self, path: str) -> str:
-        """Return "Secret tls" if the input lacks that object at this path, or an empty text."""
+        """Name the object that is mounted at a path but not in the input ("Secret tls"), or ""."""
         for kind, name, _ in projections(self.mount_of(path).volume):
             if self.draft.find(kind, self.namespace, name) is None:
                 return f"{kind} {name}"
@@ -173,12 +170,12 @@ class Container:
         below_mount = posixpath.relpath(path, mount.path or "/")
         path_in_volume = posixpath.normpath(posixpath.join(mount.sub_path, below_mount))
 
-        key = self.keys().get(path) or _new_key(mount.volume, path_in_volume)
+        key = self.keys().get(path) or _key_for_new_file(mount.volume, path_in_volume)
         if key:
             self.store(key, content)
             return
 
-        path_as_key = re.sub(r"[^\w.-]", "-", path, flags=re.ASCII)[-200:]
+        path_as_key = re.sub(r"[^\w.-]", "-", path, flags=re.ASCII)[-200:]  # A key's limit is 253.
         key = Key("Secret", self.draft.lab_secret_name, f"file{path_as_key}")
         self.store(key, content)
 
@@ -225,7 +222,7 @@ def _as_sources(volume: Object) -> list[Object]:
     return list(volume.get("projected", {}).get("sources", ()))
 
 
-def _new_key(volume: Object, file: str) -> Key | None:
+def _key_for_new_file(volume: Object, file: str) -> Key | None:
     """Return the key that would appear as this file of a volume, if adding a key is enough."""
     if file == "." or "/" in file:
         return None

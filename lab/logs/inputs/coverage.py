@@ -1,8 +1,8 @@
 """Tells for each input of a config whether the test covers it.
 
 An input is covered if it reads the logs of the *writers*, the pods that write the test's lines.
-Its path must match their files, and its own filters must let them pass. For any other input, the
-plan names the `--writer-*` options that would change that.
+An *input* is here a part of a config that reads files. Its path must match the writers' files, and
+its filters must let them pass. Otherwise the user is told which `--writer-*` options would help.
 """
 
 import re
@@ -23,7 +23,7 @@ _FIELD_REQUIREMENT = re.compile(r"metadata\.(namespace|name)\s*(!=|==?)\s*([\w.-
 
 @dataclass(slots=True)
 class InputCoverage:
-    """Holds the plan's sentences about the inputs. Without the `options`, no line arrives."""
+    """Holds sentences for the user about the inputs, and the `options` that any line needs."""
 
     tested: list[str] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)
@@ -41,7 +41,7 @@ def judge_inputs(
         options = []
         if path not in reading:
             options.append(logs.namespace_option(container, path))
-        elif warning := _link_warning(container, path, writers.namespace):
+        elif warning := _symlink_warning(container, path, writers.namespace):
             coverage.warnings.append(warning)
         elif not _skip_criterion(path, writers):
             coverage.tested.append(title)
@@ -68,14 +68,13 @@ def judge_inputs(
 
 
 def _skip_criterion(path: LogPath, writers: WriterPods) -> str:
-    """Return by what an input skips the writers, such as "label", or an empty text."""
-    if criterion := _skip_criterion_in(path, writers.namespace):
+    """Return what makes an input skip the writers, such as "label", or "" if it reads them."""
+    if criterion := _skip_criterion_ignoring_labels(path, writers.namespace):
         return criterion
     return "label" if missing_options(path, writers) else ""
 
 
-def _skip_criterion_in(path: LogPath, namespace: str) -> str:
-    """Return by what an input skips writers in this namespace, whatever their labels are."""
+def _skip_criterion_ignoring_labels(path: LogPath, namespace: str) -> str:
     for name, operator, value in _FIELD_REQUIREMENT.findall(path.filters.pod_fields):
         is_equal = name == "namespace" and value == namespace
         is_met = not is_equal if operator == "!=" else is_equal
@@ -103,7 +102,7 @@ def _needed_options(container: Container, path: LogPath, writers: WriterPods) ->
 
     If their namespace is the obstacle, each word of the filters is tried as a namespace.
     """
-    if not _skip_criterion_in(path, writers.namespace):
+    if not _skip_criterion_ignoring_labels(path, writers.namespace):
         return missing_options(path, writers)
 
     field_values = [value for _, _, value in _FIELD_REQUIREMENT.findall(path.filters.pod_fields)]
@@ -113,15 +112,15 @@ def _needed_options(container: Container, path: LogPath, writers: WriterPods) ->
 
     for namespace in [*namespaces, LABELLED_NAMESPACE]:
         loses_match = matches_now and not logs.reads_writers(container, path, namespace)
-        if not loses_match and not _skip_criterion_in(path, namespace):
+        if not loses_match and not _skip_criterion_ignoring_labels(path, namespace):
             with suppress(Refused):  # The word may not be a valid namespace.
                 moved = replace(writers, namespace=namespace)
                 return [f"--writer-namespace {namespace}", *missing_options(path, moved)]
     return []
 
 
-def _link_warning(container: Container, path: LogPath, namespace: str) -> str:
-    """Warn if an input finds links to the writers' logs, but does not read their targets."""
+def _symlink_warning(container: Container, path: LogPath, namespace: str) -> str:
+    """Return a warning if an input finds symlinks to the writers' logs but not the logs, or ""."""
     start = f"The files in {logs.LINKS_FOLDER} are links, and the input ({path.pattern.where})"
     if logs.skips_links(container, path, namespace):
         return f"{start} skips links. Turn on `symlinks`."

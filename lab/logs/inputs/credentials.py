@@ -13,8 +13,7 @@ from lab.logs.formats.text import strings
 from lab.logs.inputs.draft import Draft
 
 SECRET_LENGTH_MIN = 6
-"""Hiding shorter values, such as `true` or `9092`, would garble all output. The password of a
-Kafka output is hidden at any length."""
+"""Hiding shorter values, such as `true`, would garble messages. Kafka passwords have no minimum."""
 
 CREDENTIAL_NAME = re.compile(
     r"(?i)(?:pass(?:w(?:or)?d|phrase)?|pwd|secret|token"
@@ -33,7 +32,7 @@ _SETTING = re.compile(
     r"(?:\"(?P<double>[^\"\n]+)|'(?P<single>[^'\n]+)|(?P<bare>[^\s,}]+))"
 )
 """This matches a name and its value in any format: `name: value`, `name("value")` and so on."""
-_REFERENCE_PREFIXES = ("$", "#{", "`", "/")
+_INDIRECT_PREFIXES = ("$", "#{", "`", "/")
 """A value that starts like this is a variable or a path, and not the credential itself."""
 
 _AUTHORIZATION = re.compile(
@@ -42,8 +41,8 @@ _AUTHORIZATION = re.compile(
     r"([\w.~+/=:-]+)"
 )
 """This matches the credential in an HTTP header, after a scheme such as Basic if there is one."""
-_SCHEMES = ("bearer", "splunk", "apikey", "digest")
-"""The scheme is all that `_AUTHORIZATION` finds if the credential itself is a variable."""
+_AUTHORIZATION_SCHEMES = ("bearer", "splunk", "apikey", "digest")
+"""In "Bearer ${TOKEN}", `_AUTHORIZATION` captures the scheme, which must not be hidden."""
 _URL_PASSWORD = re.compile(r"://[^\s/:@]{1,200}:([^\s/@]{1,200})@")
 
 
@@ -53,7 +52,7 @@ def inline_credentials(text: str) -> Iterator[str]:
         yield from _credentials_in_settings(line)
 
         for token in _AUTHORIZATION.findall(line):
-            if len(token) >= SECRET_LENGTH_MIN and token.lower() not in _SCHEMES:
+            if len(token) >= SECRET_LENGTH_MIN and token.lower() not in _AUTHORIZATION_SCHEMES:
                 yield token
 
         for password in _URL_PASSWORD.findall(line):
@@ -65,7 +64,7 @@ def _credentials_in_settings(line: str) -> Iterator[str]:
     position = 0
     while setting := _SETTING.search(line, position):
         value = setting["double"] or setting["single"] or setting["bare"]
-        if _HIDDEN_NAME.search(setting["name"]) and not value.startswith(_REFERENCE_PREFIXES):
+        if _HIDDEN_NAME.search(setting["name"]) and not value.startswith(_INDIRECT_PREFIXES):
             yield from _forms_to_hide(value)
 
         # The value may be the name of the next setting, as in `Set password hunter2`.

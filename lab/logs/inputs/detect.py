@@ -1,9 +1,9 @@
 """Tells what kind of input the user has given, and reads it as Kubernetes objects.
 
-The input is a chart, manifests, a config file, a stock shipper's name, or a *wrapper*, which is a
-file of Flux, Argo CD, helmfile or kustomize that names a chart and its values. `read_input` first
-reads the input as it is given. If that only generates further wrappers, as Argo CD's app of apps
-does, it follows them until it has the shipper's own objects.
+The input is a chart, manifests, a config file, the name of a *stock* shipper that comes with the
+lab, or a *wrapper*: a file of Flux, Argo CD, helmfile or kustomize that names a chart and values.
+`read_input` first reads the input as it is given. If that only generates further wrappers, as Argo
+CD's app of apps does, it follows them until it has the shipper's own objects.
 """
 
 import difflib
@@ -47,12 +47,12 @@ from lab.logs.table import SHIPPERS
 
 FOLDER_FILES_MAX = 500
 WRAPPERS_MAX = 5
-"""An app of apps has two or three levels."""
-_VALUES_KEY = re.compile(
+"""This limits how deep wrappers may be nested. An app of apps has two or three levels."""
+_KEY_OF_CHART_VALUES = re.compile(
     r"image|config|resources|envFrom|extraEnvs|mode|presets|customConfig|role|filebeatConfig"
     r"|daemonset"
 )
-_CONFIG_KEY = re.compile(
+_KEY_OF_CONFIG = re.compile(
     r"pipeline|includes|receivers|exporters|sources|sinks|(?:filebeat|output)(?:\..*)?"
 )
 
@@ -118,7 +118,7 @@ def _read_as_given(
 ) -> tuple[Draft, Renderer]:
     chart = chart_reference(source.path) or ""
     extra = _read_extra_files(source)
-    if len(extra.wrappers) > (1 if chart else 0):
+    if len(extra.wrappers) > (1 if chart else 0):  # Only a chart can have a wrapper, and only one.
         name = extra.wrappers[-1]
         cause = f"{name} installs a chart itself, and -f takes one such file, after a chart"
         advice = f"give it alone, or its kustomization: lab shipper test {name}"
@@ -363,9 +363,9 @@ def _is_values_file(file: TextFile) -> bool:
         return False
 
     keys = section(yaml_tree(file))
-    if any(map(_CONFIG_KEY.fullmatch, keys)):
+    if any(map(_KEY_OF_CONFIG.fullmatch, keys)):
         return False
-    return "values" in name or any(map(_VALUES_KEY.fullmatch, keys))
+    return "values" in name or any(map(_KEY_OF_CHART_VALUES.fullmatch, keys))
 
 
 def _read_folder(folder: Path, renderer: Renderer) -> Draft:

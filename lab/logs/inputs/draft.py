@@ -1,8 +1,8 @@
 """Holds the Kubernetes objects of an input while the lab adapts them.
 
 Every kind of input is first read into a `Draft`. Each later step changes the draft's objects in
-place, and adds a sentence about the change to the *plan*, which the user sees before a test.
-The functions below read and create such objects, which are plain dictionaries.
+place, and tells the user so with a sentence in `substitutions` or `left_out`. `lab.logs.load` turns
+the finished draft into a `Deployment`. The objects are plain dictionaries, as in their YAML.
 """
 
 import re
@@ -34,17 +34,16 @@ class Draft:
     """Holds an input as objects. The text values of a Secret are in its `stringData`.
 
     Args:
-        label: the input's name in messages.
-        name: the deployment's name.
-        content: the bytes from which the deployment's digest is computed.
+        label: the input's name in messages, such as "the chart ./vector".
+        name: the shipper's name in reports and in the objects that the lab adds.
+        content: the input's files. Their hash shows whether two tests had the same input.
         program: the shipper's program, if it is known before the objects are searched.
         file_labels: the user's name of a config file, by its path in the container.
         supplied: the kind, name and key of each value that the lab put in a Secret or ConfigMap.
-        substitutions: a sentence for each thing that the lab has replaced or added.
-        left_out: a sentence for each thing that the lab does not install.
-        secrets: the values that no output may show.
+        secrets: the values that no message or report may show.
         namespace: the namespace of the Helm release or the wrapper, if there is one.
-        unknown_keys: returns a clause for each key of the user's values that the chart lacks.
+        unknown_keys: a function that describes each key of the user's values that the chart lacks.
+            It may download the chart, so it is called only to explain an error.
         release: the shipper's Helm release, if it has one.
         warnings: a sentence for each of the user's files that seems to have no effect.
     """
@@ -57,11 +56,11 @@ class Draft:
     program: str = ""
     file_labels: dict[str, str] = field(default_factory=dict)
     supplied: set[tuple[str, str, str]] = field(default_factory=set)
-    substitutions: list[str] = field(default_factory=list)
-    left_out: list[str] = field(default_factory=list)
+    substitutions: list[str] = field(default_factory=list)  # What the lab has replaced or added.
+    left_out: list[str] = field(default_factory=list)  # What the lab does not install.
     secrets: set[str] = field(default_factory=set)
     namespace: str = ""
-    unknown_keys: Callable[[], list[str]] = list
+    unknown_keys: Callable[[], list[str]] = list  # Without a chart, the call returns [].
     release: Release | None = None
     warnings: tuple[str, ...] = ()
 
@@ -71,7 +70,6 @@ class Draft:
         return f"{self.name}-lab-values"
 
     def of_kind(self, *kinds: str) -> list[Object]:
-        """Return the objects of these kinds, in the order of the input."""
         return [item for item in self.objects if item["kind"] in kinds]
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:

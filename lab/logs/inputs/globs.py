@@ -33,7 +33,6 @@ def matches(pattern: str, path: str) -> bool:
 
 
 def _matches_name(part: str, name: str) -> bool:
-    """Return whether the name of one file or folder matches one part of a pattern."""
     braces = _ALTERNATIVES.fullmatch(part)
     if not braces:
         return fnmatchcase(name, part)
@@ -42,9 +41,6 @@ def _matches_name(part: str, name: str) -> bool:
 
 
 def fixed_folder(pattern: str) -> str:
-    """Return the folder before a pattern's first wildcard: `/var/log` for `/var/log/app-*/0.log`.
-
-    For a plain path, this is its folder.
-    """
+    """Return the deepest folder without a wildcard: `/var/log` for `/var/log/app-*/0.log`."""
     before_wildcard = re.split(r"[*?\[{]", pattern)[0]
     return before_wildcard.rpartition("/")[0] or "/"

@@ -1,6 +1,7 @@
 """Warns of the losses that are known from production, and that no scenario of a test shows.
 
-A config with such a loss can pass the test, so the plan must say what a pass does not prove.
+A *scenario* is one step of the test, such as an outage. A config with such a loss can pass them
+all, so the user is told beforehand what a pass does not prove.
 """
 
 import math
@@ -10,7 +11,7 @@ from collections.abc import Iterator
 from lab.logs.inputs.log_access import settings_text
 from lab.logs.inputs.shipper import FoundShipper
 
-_DOTTED_LABELS = (
+_LABEL_CLASH = (
     "If one pod has the label `app` and another `app.kubernetes.io/name`, the index rejects the "
     "lines of one of them, unless your index template prevents it."
 )
@@ -22,7 +23,7 @@ _REMOVES_LABELS = re.compile(
 )
 """This matches a filter of Fluent Bit or Fluentd that removes the pods' labels or all metadata."""
 _RETRY_LIMIT = re.compile(r"\bmax_(?:backoff_)?retries\s*[:=]\s*\"?([0-9]{1,9})")
-_DEFAULT_RETRY_LIMIT = 10
+_DEFAULT_RETRY_LIMIT = 10  # Alloy and Promtail have the same default.
 
 
 def known_losses(shipper: FoundShipper) -> Iterator[str]:
@@ -36,7 +37,7 @@ def known_losses(shipper: FoundShipper) -> Iterator[str]:
 
 
 def unmeasured_costs(shipper: FoundShipper) -> Iterator[str]:
-    """Yield a sentence for each cost of this program that the scorecard omits."""
+    """Yield a sentence for each cost of this program that the test's report omits."""
     if shipper.program in ("vector", "filebeat"):
         yield (
             "The disk cost omits rotated and deleted logs that the shipper holds open. "
@@ -56,13 +57,13 @@ def _rejections_by_index(shipper: FoundShipper, text: str) -> Iterator[str]:
     adds_labels = _KUBERNETES_FILTER.search(text) and not _LABELS_OFF.search(text)
     if places and adds_labels and not _REMOVES_LABELS.search(text):
         yield (
-            f"Replace_Dots is off ({places}). {_DOTTED_LABELS} No scenario shows this. Turn it on."
+            f"Replace_Dots is off ({places}). {_LABEL_CLASH} No scenario shows this. Turn it on."
         )
 
     if _keeps_dotted_labels(shipper, text):
         yield (
             "The config sends the pods' labels with their dots. "
-            f"{_DOTTED_LABELS} No scenario shows this."
+            f"{_LABEL_CLASH} No scenario shows this."
         )
 
 

@@ -19,7 +19,7 @@ _POSITIVE_REQUIREMENT = re.compile(
 
 
 def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
-    """Return the options without which an input skips the writers: `["--writer-label a=b"]`."""
+    """Return the options that the writers need to match a path, as in `["--writer-label a=b"]`."""
     pod_labels = _missing_labels(path.filters.pod_labels, writers.all_labels)
     namespace_labels = _missing_labels(path.filters.namespace_labels, writers.all_namespace_labels)
 
@@ -54,5 +54,5 @@ def _missing_labels(selector: str, labels: Mapping[str, str]) -> list[tuple[str,
         if allowed and labels.get(key) not in allowed:
             missing.append((key, allowed[0]))
         elif key not in labels:
-            missing.append((key, "true"))
+            missing.append((key, "true"))  # Only the key is required, so any value will do.
     return missing

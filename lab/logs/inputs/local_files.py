@@ -18,14 +18,14 @@ CONFIG_BYTES_MAX = 900_000
 
 @dataclass(slots=True, repr=False)
 class LocalFiles:
-    """Looks in the `folder` of the `main` config, and keeps what it finds by container path."""
+    """Searches the `folder` of the `main` config. Each file found is added to `files_by_path`."""
 
     folder: Path
     main: TextFile
     files_by_path: dict[str, TextFile] = field(default_factory=dict)
 
     def find(self, pattern: str) -> list[TextFile]:
-        """Return the files for an absolute path or glob pattern in the container."""
+        """Read and remember the files for an absolute path or glob pattern in the container."""
         if pattern == self.main.path:
             return [self.files_by_path.setdefault(pattern, self.main)]
 
@@ -35,7 +35,7 @@ class LocalFiles:
         return []
 
     def may_be_in_image(self, path: str) -> bool:  # noqa: ARG002
-        """Return False, because the stock images have only the files that their formats list."""
+        """Return False, because the lab chooses the image, and knows which files it has."""
         return False
 
     def missing_object(self, path: str) -> str:  # noqa: ARG002
@@ -76,7 +76,7 @@ class LocalFiles:
         return files
 
     def _glob(self, pattern: str) -> list[Path]:
-        if not pattern.strip("."):
+        if not pattern.strip("."):  # "." and ".." are folders.
             return []
         try:
             return sorted(path for path in self.folder.glob(pattern) if path.is_file())

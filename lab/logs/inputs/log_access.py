@@ -35,7 +35,7 @@ class LogAccess(IntEnum):
     """The container mounts the node's root or /var, as exporters of metrics do."""
     LOG_FOLDER = 2
     """The container mounts a folder of logs, as some other agents do too."""
-    CERTAIN = 3
+    CERTAIN = 3  # The image is a known shipper's, or the config shows that it reads them.
 
 
 def log_access(container: Container) -> LogAccess:
@@ -67,7 +67,7 @@ def reads_through_api(container: Container) -> bool:
 
 
 def access_warning(container: Container) -> str:
-    """Say what is wrong with how a container gets the logs, or return an empty text."""
+    """Return a warning about how a container gets the logs, or "" if nothing is wrong."""
     if reads_through_api(container):
         if not _ONE_READER_PER_POD.search(settings_text(container)):
             return (

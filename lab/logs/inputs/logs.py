@@ -20,14 +20,14 @@ PODS_FOLDER = "/var/log/pods"
 LINKS_FOLDER = "/var/log/containers"
 _DOCKER_FOLDER = "/var/lib/docker/containers"
 NODE_LOG_FOLDERS = (PODS_FOLDER, LINKS_FOLDER, _DOCKER_FOLDER)
-"""The second folder has links to the first. With Docker, the first has links to the third."""
+"""`LINKS_FOLDER` has symlinks into `PODS_FOLDER`. With Docker, those lead on to Docker's folder."""
 
 _EXAMPLE_POD = "app-5d9c7b6f4d-x7k2p"
-_WRITER_PATTERNS = {PODS_FOLDER: POD_LOGS, LINKS_FOLDER: f"{LINKS_FOLDER}/{POD_LOG_LINKS}"}
+_PATTERN_BY_FOLDER = {PODS_FOLDER: POD_LOGS, LINKS_FOLDER: f"{LINKS_FOLDER}/{POD_LOG_LINKS}"}
 
 
 def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods) -> list[LogPath]:
-    """Return the paths that read the writers' logs, after changing the pod if none did."""
+    """Return the paths that read the writers' logs. If none does, change the config or the pod."""
     key = settings.needed_annotation
     if key and pods.annotations.get(key, "").lower() != "true":
         raise mistake(
@@ -75,7 +75,7 @@ def skips_links(container: Container, path: LogPath, namespace: str) -> bool:
 
 
 def namespace_option(container: Container, path: LogPath) -> str:
-    """Try a path's words as the writers' namespace. Return the option for the first that works."""
+    """Return a `--writer-namespace` option with which a path reads the writers' logs, or ""."""
     for namespace in ["default", *re.findall(r"[a-z0-9]+(?:-[a-z0-9]+)*", path.pattern)]:
         if reads_writers(container, path, namespace):
             return f"--writer-namespace {namespace}"
@@ -146,7 +146,7 @@ def _check_readable(container: Container, path: LogPath, folder: str, pods: Writ
 
 
 def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods) -> bool:
-    """Replace a pattern that selects other pods in the kubelet's folders, if the path is one."""
+    """Replace a pattern for other pods' logs by the writers'. Return whether that was possible."""
     pattern = path.pattern
     if not any(is_within(pattern, folder) for folder in NODE_LOG_FOLDERS):
         return False
@@ -165,7 +165,7 @@ def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods
     def text_of(key: Key) -> str:
         return container.entries(key.kind, key.name).get(key.key, "")
 
-    replacement = _WRITER_PATTERNS[folder]
+    replacement = _PATTERN_BY_FOLDER[folder]
     keys = [key for key in container.keys().values() if pattern in text_of(key)]
     if not keys:
         return False
@@ -186,7 +186,7 @@ def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods
 def _try_mounting_logs(
     container: Container, settings: Settings, path: LogPath, pods: WriterPods
 ) -> bool:
-    """Mount one of the kubelet's folders where a pattern starts, if it then finds the logs."""
+    """Mount the pods' logs in the folder where a pattern starts. Return whether it was done."""
     pattern = path.pattern
     start = fixed_folder(pattern)
     usable = []

@@ -49,7 +49,7 @@ def read_standard_input() -> TextFile:
         advice = "helm template NAME CHART | lab shipper test -"
         raise Refused("read standard input", "nothing is piped into it", advice)
 
-    raw = sys.stdin.buffer.read(INPUT_BYTES_MAX + 1)
+    raw = sys.stdin.buffer.read(INPUT_BYTES_MAX + 1)  # The extra byte reveals a larger input.
     return _as_text_file(raw, "standard input", INPUT_BYTES_MAX)
 
 
@@ -99,7 +99,7 @@ def objects_in(file: TextFile) -> list[Object]:
 
 
 def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "manifests") -> Draft:
-    """Return the objects of these files as a draft that is named after their first DaemonSet.
+    """Return the checked objects of these files, under the name of their first DaemonSet.
 
     A later object replaces one of the same name, as with kubectl.
     """

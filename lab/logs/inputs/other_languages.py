@@ -22,9 +22,9 @@ _LANGUAGE_BY_SUFFIX = {
     ".py": "Python",
     ".go": "Go",
 }
-"""Pulumi and cdk8s describe deployments in the last three."""
+"""Pulumi and cdk8s describe deployments in TypeScript, Python or Go."""
 
-_GIVE_CHART = "give the chart with its values: lab shipper test REPO/CHART -f values.yaml"
+_CHART_ADVICE = "give the chart with its values: lab shipper test REPO/CHART -f values.yaml"
 
 
 def refuse_other_language(file: TextFile) -> None:
@@ -41,7 +41,7 @@ def refuse_other_language(file: TextFile) -> None:
             raise Refused(
                 f"use {file.label}",
                 f"it is written in {language}, which the lab does not read",
-                f"{_GIVE_CHART}; or give its manifests: {command} | lab shipper test -",
+                f"{_CHART_ADVICE}; or give its manifests: {command} | lab shipper test -",
             )
 
 
@@ -50,5 +50,5 @@ def terraform_refusal(label: str) -> Refused:
     return Refused(
         f"use {label}",
         "it is written for Terraform, which the lab does not read",
-        f"{_GIVE_CHART}; `helm get values RELEASE -o yaml` prints those of an installed release",
+        f"{_CHART_ADVICE}; `helm get values RELEASE -o yaml` prints those of an installed release",
     )

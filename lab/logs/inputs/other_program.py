@@ -24,15 +24,15 @@ from lab.logs.inputs.log_access import access_warning, code_lines
 from lab.logs.inputs.variables import ContainerVariables
 
 FLUSH_S = 10.0
-"""This is Filebeat's default. Alloy, Promtail, Fluent Bit and Vector flush after 1 s."""
+"""The assumed flush interval is Filebeat's. Alloy, Promtail, Fluent Bit and Vector have 1 s."""
 RETRY_PAUSE_S = 300.0
-"""This is the longest default pause of Alloy and Promtail."""
+"""The assumed pause between retries is the longest that Alloy and Promtail have by default."""
 DISCOVERY_S = 60.0
-"""This is the default of Fluent Bit, Fluentd and Vector. Alloy and Promtail look every 10 s."""
+"""Fluent Bit, Fluentd and Vector look for new files this often, Alloy and Promtail every 10 s."""
 KINDS: tuple[OutputKind, ...] = get_args(OutputKind)
 OPTION_EXAMPLE = "--destination loki=http://loki.example.com:3100"
 
-_MATCHES_NOTHING = re.compile("(?!)")
+_MATCHES_NOTHING = re.compile("(?!)")  # This file expands the variables, so the reader must not.
 _ALLOY_ENV_CALL = re.compile(r'(?:" ?\+ ?)?\b(?:sys\.)?env\("(\w+)"\)(?: ?\+ ?")?')
 _CA_WORD = re.compile(r"(?i)(?<![a-z])(?:ca|cacerts?|cafile|root|roots|authorities)(?![a-z])")
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[\w\s+/=\\]+-----END CERTIFICATE-----")
@@ -56,7 +56,7 @@ def read_destinations(
     reader = Reader(_MATCHES_NOTHING, (), container, variables, surroundings=surroundings)
     settings = reader.settings
 
-    # An unset address of a known kind gets a made-up URL, which the search then finds.
+    # Looking up an unset address gives it a made-up URL, which the search below then finds.
     unset = []
     for address in unset_addresses_of(container, variables):
         if address.kind and not options:
@@ -66,7 +66,7 @@ def read_destinations(
     lines = list(_expanded_lines(container, variables))
 
     for option in options:
-        _, url, kind = _add_option(reader, option, lines)
+        _, url, kind = _add_destination_option(reader, option, lines)
         if any(url.host in line.lower() for line in lines):
             continue
         if kind != "kafka" and (meant := addresses.variable_for_server(unset, variables, kind)):
@@ -120,7 +120,7 @@ def _add_assumptions(settings: Settings) -> None:
 
 
 def _written_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
-    """Yield the container's files, arguments and variables, with `${NAME}` for Alloy's calls."""
+    """Yield the lines of files, arguments and variables. Alloy's `env("A")` becomes `${A}`."""
     values = variables.values(from_secrets=False) | variables.values(from_secrets=True)
     lines = [line for file in container.files() for line in code_lines(file)]
     lines += [Text(word, "the container's arguments") for word in container.command_line]
@@ -130,7 +130,6 @@ def _written_lines(container: Container, variables: ContainerVariables) -> Itera
 
 
 def _expanded_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
-    """Yield the written lines with their variables expanded."""
     chosen = {name: choice.value for name, choice in variables.chosen.items()}
     values = variables.values(from_secrets=False) | chosen
     secrets = variables.values(from_secrets=True)
@@ -182,8 +181,7 @@ def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
                 yield _Destination(text, url, kind)
 
 
-def _add_option(reader: Reader, option: str, lines: Sequence[Text]) -> _Destination:
-    """Add the output that a `--destination` names."""
+def _add_destination_option(reader: Reader, option: str, lines: Sequence[Text]) -> _Destination:
     destination = _parse_option(option)
     text, url, kind = destination
     if kind == "kafka":

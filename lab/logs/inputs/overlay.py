@@ -64,14 +64,14 @@ def exists(path: Path) -> bool:
 
 
 def record(path: Path) -> None:
-    """Note that a file belongs to the input."""
+    """Add a file to the list that `overlaid` yields. Without an overlay, do nothing."""
     overlay = _current.get()
     if overlay and real_path(path) not in overlay.read_paths:
         overlay.read_paths.append(real_path(path))
 
 
 def read_bytes(path: Path, bytes_max: int = -1) -> bytes:
-    """Return a file's content from the overlay, or else up to `bytes_max` bytes from the disk."""
+    """Record a file, and read it from the overlay or the disk. `bytes_max` limits the latter."""
     record(path)
     if is_replaced(path):
         return replaced_files()[real_path(path)]

@@ -27,7 +27,7 @@ class _Permission(NamedTuple):
         return {"apiGroups": [""], "resources": [self.resource], "verbs": [self.verb]}
 
     def is_allowed_by(self, rule: Object) -> bool:
-        if rule.get("resourceNames"):
+        if rule.get("resourceNames"):  # Such a rule covers only the objects that it names.
             return False
         for key, (needed,) in self.as_rule().items():
             allowed = listed(rule.get(key))
@@ -62,7 +62,7 @@ _NEEDS_BY_PATTERN = {
     r"\bdiscovery\.kubernetes\s|\bkubernetes_sd_configs\b|-kubernetesCollector\b": _watch("pods"),
     THROUGH_API.pattern: _get("pods", "pods/log"),
 }
-"""This has the permissions without which a part of a config cannot work."""
+"""A config whose text matches a pattern needs the permissions beside it."""
 
 _SECRET_THROUGH_API = re.compile(r'(?m)^\s*remote\.kubernetes\.secret +"\w+" *\{([^}]*)')
 _VIEW_RULE = {

@@ -27,6 +27,7 @@ _PATHS_ON_EVERY_NODE = (
     *("/etc/group", "/var/log", "/var/log/pods"),
 )
 _LENIENT_PATH_TYPES = {"Directory": "DirectoryOrCreate", "File": "FileOrCreate", "Socket": ""}
+"""These types of hostPath replace those that must exist. The empty type checks nothing."""
 _CLUSTER_FIELDS = ("nodeSelector", "nodeName", "affinity", "runtimeClassName", "imagePullSecrets")
 _SYSTEM_FOLDERS = (
     *("/bin", "/boot", "/dev", "/etc", "/kind", "/lib", "/proc", "/root", "/run", "/sbin"),
@@ -61,7 +62,6 @@ def replace_foreign_volumes(container: Container) -> None:
 
 
 def _stand_in_volume(draft: Draft, name: str, kind: str) -> tuple[Object, str]:
-    """Return the source that replaces a volume of this kind, and its description."""
     if kind == "ephemeral":
         return {"emptyDir": {}}, "an emptyDir"
     if kind == "csi":
@@ -81,7 +81,7 @@ def _relax_host_path(draft: Draft, source: Object) -> None:
 
 
 def skip_init_containers(container: Container, skipped: Collection[str], servers: str) -> list[str]:
-    """Leave out these init containers, and warn of each other one that holds up the shipper.
+    """Remove the `skipped` init containers. Return warnings for others that delay the shipper.
 
     `servers` is the warning's word for what the lab runs, such as "Kafka".
     """
@@ -126,7 +126,7 @@ def set_variables(container: Container, entries: list[str]) -> None:
 
 
 def supply_missing_objects(container: Container) -> None:
-    """Create what the pod refers to and the input lacks, and replace the remaining passwords."""
+    """Create missing Secrets, ConfigMaps and keys, and replace the user's remaining passwords."""
     draft = container.draft
     for spec in containers(container.pod):
         if spec is not container.spec:
@@ -150,7 +150,7 @@ def supply_missing_objects(container: Container) -> None:
 
 
 def place_on_app_nodes(container: Container) -> None:
-    """Let the pods run on the nodes of the lab's workload, with the images that it copies there."""
+    """Schedule the pods on the nodes where the test's lines are written, with local images."""
     draft = container.draft
     pod = container.pod
     removed = _remove_cluster_fields(draft, pod)

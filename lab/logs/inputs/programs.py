@@ -12,7 +12,7 @@ from lab.logs.deployment import OTHER_PROGRAM
 from lab.logs.formats.table import FORMATS
 
 UNKNOWN_PROGRAM = "the program in"
-"""Followed by an image, these words name a program that the lab does not recognise."""
+"""Messages call an unrecognised program "the program in IMAGE"."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +36,7 @@ _OTHER_PROGRAMS = (
 
 def other_program_title(image: str, configs: Iterable[str] = ()) -> str:
     """Return the title of a well-known other program, such as "Alloy", or an empty text."""
-    is_operator = "-operator" in image.rpartition("/")[2]
+    is_operator = "-operator" in image.rpartition("/")[2]  # It only manages shippers.
     for program in _OTHER_PROGRAMS:
         if not is_operator and re.search(program.image_pattern, image):
             return program.title

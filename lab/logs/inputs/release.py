@@ -26,7 +26,7 @@ class Release:
         settings: single values with Helm's option, such as `("--set", "image.tag=4.0")`.
         secrets: the values that came from Secrets.
         advice: what to try if the chart cannot be downloaded.
-        is_name_guessed: whether the input has no name for the release, so it has the chart's.
+        is_name_guessed: whether `name` is the chart's name, because the user gave none.
     """
 
     label: str
@@ -43,7 +43,6 @@ class Release:
 
     @property
     def is_local(self) -> bool:
-        """Return whether the chart needs no download."""
         return not self.repository and is_local(self.chart)
 
     def set_repository(self, url: str, chart: str) -> None:

@@ -1,7 +1,8 @@
 """Decides which objects of an input are installed, and in which namespace.
 
 An input often has more than the shipper: a chart's hooks, other workloads, or what `kubectl get`
-prints of a cluster. Each object that is left out gets a sentence with the reason in the plan.
+prints of a cluster. The functions change the `Draft` of the input in place, and tell the user in
+its `left_out` why an object is not installed.
 """
 
 import re
@@ -40,7 +41,7 @@ _VERSION_BY_INSTALLED_KIND = {
     "PodDisruptionBudget": "policy/v1",
     "DaemonSet": "apps/v1",
 }
-"""The objects are applied in this order."""
+"""The lab installs only these kinds, in this order."""
 SERVED_KINDS = tuple(f"{version}/{kind}" for kind, version in _VERSION_BY_INSTALLED_KIND.items())
 """A chart looks for these names in `.Capabilities.APIVersions`."""
 
@@ -243,7 +244,7 @@ def _refuse_same_names(draft: Draft, namespace: str) -> None:
         placed = draft.find(kind, namespace, name)
         if unplaced is None or placed is None:
             continue
-        if unplaced | {"metadata": None} != placed | {"metadata": None}:
+        if unplaced | {"metadata": None} != placed | {"metadata": None}:  # Ignore the metadata.
             raise Refused(
                 f"use {draft.label}",
                 f"it has two different objects for the {kind} {name} in the namespace "
@@ -253,7 +254,7 @@ def _refuse_same_names(draft: Draft, namespace: str) -> None:
 
 
 def installable_objects(draft: Draft) -> tuple[Object, ...]:
-    """Return the objects and their Namespaces as the lab applies them, and in that order."""
+    """Add missing Namespaces to the draft, and return its objects ready to apply, in order."""
     for namespace in sorted(_namespaces(draft) - _EXISTING_NAMESPACES):
         if draft.find("Namespace", "", namespace) is None:
             draft.objects.append(new_object("Namespace", "", namespace))

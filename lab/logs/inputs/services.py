@@ -1,7 +1,6 @@
 """Finds the Services of an input to which the shipper's outputs lead.
 
-Behind such a Service is either another shipper, or a *store* such as Loki, for which a server of
-the lab stands in.
+Such a Service leads to another shipper, or to a *store* such as Loki, which the lab replaces.
 """
 
 import re
@@ -16,7 +15,7 @@ from lab.logs.inputs.shapes import WORKLOAD_KINDS
 
 
 def shipper_at(container: Container, host: str) -> str:
-    """Name the input's shipper at a host, as in "Vector in the Deployment hub", if any."""
+    """Name the shipper that a host leads to, as in "Vector in the Deployment hub", or return ""."""
     for service in _services_at(container, host):
         for workload in container.draft.of_kind(*WORKLOAD_KINDS):
             # Further containers may be sidecars that ship a store's own log.

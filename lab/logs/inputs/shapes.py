@@ -16,7 +16,7 @@ WORKLOAD_KINDS = ("DaemonSet", "Deployment", "StatefulSet", "Pod")
 
 
 class _Shape(BaseModel):
-    """Reads `mount_path` from `mountPath`. Like Kubernetes, it takes no number for a text."""
+    """Reads `mount_path` from `mountPath`, and like Kubernetes refuses a number as a string."""
 
     model_config = ConfigDict(alias_generator=to_camel, strict=True, defer_build=True)
 

@@ -40,7 +40,8 @@ _NAME_THE_PROGRAM = f"if it is one of {', '.join(FORMATS)}, name it with --progr
 class FoundShipper:
     """Holds the shipper's container, its program, and what its config says.
 
-    Only an `OTHER_PROGRAM` has a `title`. Only a config that the lab can edit has a `tree`.
+    `title` names a program whose config is not parsed (`OTHER_PROGRAM`), and is otherwise empty.
+    `tree` is the config's syntax tree, or None if the lab cannot edit this format.
     """
 
     container: Container
@@ -92,7 +93,7 @@ def find_shipper(draft: Draft, source: ShipperInput, *, kafka_only: bool) -> Fou
         if _reads_logs_on_each_node(container):
             raise failure
 
-    # Against a parsed shipper in another workload, only a certain reader of logs wins.
+    # If a shipper was parsed outside a DaemonSet, another program must clearly read the logs.
     readers = _log_readers(draft, source, [container.workload for container, _ in failures])
     is_certain = any(log_access(reader) == LogAccess.CERTAIN for reader in readers)
     if is_certain or (readers and not parsed):
@@ -155,7 +156,7 @@ def _candidates(draft: Draft, source: ShipperInput) -> list[tuple[Container, For
 
 
 def _shares_config_of_a_shipper(container: Container) -> bool:
-    """Return whether the container has only files of a shipper in its pod, as a reloader does."""
+    """Return whether a shipper in the pod mounts all of this container's files (a reloader)."""
     keys = set(container.keys().values())
     for spec in container.pod["containers"]:
         if keys and spec is not container.spec and programs.shipper_title(spec["image"]):
@@ -214,11 +215,11 @@ def _choose_one(draft: Draft, shippers: list[FoundShipper]) -> FoundShipper:
 
 
 def _log_readers(draft: Draft, source: ShipperInput, skipped: Sequence[Object]) -> list[Container]:
-    """Return the containers of DaemonSets that seem to read logs. With --program, less will do."""
-    least = LogAccess.WHOLE_NODE if source.program else LogAccess.LOG_FOLDER
+    """Return the DaemonSets' containers that seem to read logs. --program accepts weaker signs."""
+    access_min = LogAccess.WHOLE_NODE if source.program else LogAccess.LOG_FOLDER
     containers = containers_of(draft, "DaemonSet")
     untried = [container for container in containers if container.workload not in skipped]
-    return [container for container in untried if log_access(container) >= least]
+    return [container for container in untried if log_access(container) >= access_min]
 
 
 def _find_other_program(

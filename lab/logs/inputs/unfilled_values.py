@@ -52,7 +52,7 @@ _ADDRESS_BEFORE = re.compile(r"(?i)(?:://|@|\b(?:url|endpoint|host|brokers)\W{1,
 def refuse_guesses(
     files: Iterable[TextFile], variables: ContainerVariables, config_format: Format
 ) -> None:
-    """Refuse a config in which a guessed value would go to a setting that needs a certain one."""
+    """Refuse a config in which a made-up value would go to a setting that needs the real one."""
     guessed = variables.guessed()
     if not guessed:
         return
@@ -85,10 +85,10 @@ def _name_in(variable: re.Match[str]) -> str:
 
 
 def _strict_key(variable: re.Match[str], parents: Sequence[str], config_format: Format) -> str:
-    """Return the key of the setting whose value is the variable, unless any text will do."""
+    """Return the key whose whole value is the variable, or "" if any text works there."""
     line = variable.string
     before = line[: variable.start()]
-    setting = _KEY_BEFORE.search(before[-300:])
+    setting = _KEY_BEFORE.search(before[-300:])  # A key is near its value, even in a long line.
     if not setting or not _END_OF_VALUE.match(line, variable.end()):
         return ""
     if _TEXT_PARENT.search(" ".join([*parents, before])):
@@ -107,7 +107,7 @@ def _lines_with_parents(files: Iterable[TextFile]) -> Iterator[tuple[Text, list[
         parents: dict[int, str] = {}
         for line in file.lines():
             is_header = line.lstrip().startswith("[")
-            depth = -1 if is_header else len(line) - len(line.lstrip(" \t-"))
+            depth = -1 if is_header else len(line) - len(line.lstrip(" \t-"))  # -1 encloses all.
             parents = {level: text for level, text in parents.items() if level < depth}
             yield line, list(parents.values())
             parents[depth] = line[:200]

@@ -33,7 +33,7 @@ _OPERATOR_BY_API_GROUP = {
 _KINDS_WITHOUT_PODS = ("Instrumentation", "PodLogs", "DatadogMetric", "DatadogMonitor")
 """These objects belong to an operator, but say nothing about who runs the shipper."""
 _WRAPPER_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
-_FROM_CLUSTER = (
+_EXPORT_COMMAND = (
     "kubectl --namespace NAME get daemonset,configmap,secret -o yaml | lab shipper test -"
 )
 
@@ -46,7 +46,7 @@ def operator_error(draft: Draft) -> Refused | None:
         operator = _OPERATOR_BY_API_GROUP.get(group, of_kind)
         if operator and item["kind"] not in _KINDS_WITHOUT_PODS:
             cause = f"the {title(item)} needs {operator}, and operators are not supported"
-            advice = f"give what the operator has created: {_FROM_CLUSTER}"
+            advice = f"give what the operator has created: {_EXPORT_COMMAND}"
             return Refused(f"use {draft.label}", cause, advice)
     return None
 
@@ -102,7 +102,6 @@ def _explain_layout(draft: Draft) -> tuple[str, str] | None:
 
 
 def _explain_absence(draft: Draft) -> tuple[str, str]:
-    """Return a cause and advice for an input that shows no sign of a shipper."""
     if names := [item["metadata"]["name"] for item in draft.of_kind("DaemonSet")]:
         cause = (
             f"no DaemonSet in it ({join_with_and(names)}) mounts the node's {PODS_FOLDER} "
@@ -112,8 +111,8 @@ def _explain_absence(draft: Draft) -> tuple[str, str]:
             return cause, "turn the collection of the pods' logs on in the values"
         return cause, "give the log shipper's DaemonSet"
 
-    kinds = sorted({item["kind"] for item in draft.objects}) or ["hooks"]
+    kinds = sorted({item["kind"] for item in draft.objects}) or ["hooks"]  # Hooks were left out.
     cause = f"it has no DaemonSet, only {join_with_and(kinds)}"
     if draft.kind == "chart":
         return cause, "turn the DaemonSet on in the values"
-    return cause, f"add the shipper's DaemonSet, for example: {_FROM_CLUSTER}"
+    return cause, f"add the shipper's DaemonSet, for example: {_EXPORT_COMMAND}"

@@ -17,7 +17,7 @@ _KEY_DEPTH_MAX = 10
 
 
 def unknown_keys(release: Release, helm: str) -> list[str]:
-    """Return a clause for each key of the release's values that is probably a mistake."""
+    """Describe each key of the values that is probably a mistake. Helm may download the chart."""
     defaults = default_values(release, helm)
     trees = [yaml_config(file) for file in release.values]
     trees += [_keys_as_tree(assignment) for _, assignment in release.settings]
@@ -61,7 +61,7 @@ def _describe_unknown_keys(
 def ineffective_file_warnings(
     release: Release, files: Sequence[TextFile], rendered: TextFile, helm: str
 ) -> list[str]:
-    """Warn of each values file that is empty, or has no key of the chart or of a subchart."""
+    """Return a warning for each values file that is empty, or has no key that the chart knows."""
     keys_by_label = {file.label: list(yaml_config(file)) for file in files}
     defaults = default_values(release, helm) if any(keys_by_label.values()) else {}
 

@@ -1,9 +1,9 @@
 """Looks up a container's environment variables, and makes up values for the missing ones.
 
 While a config is read, its parser asks for each variable and names its *role*, which is what the
-config uses it for, such as `brokers` or `password`. If the variable is unset, or is a credential or
-an address from a Secret, the lab chooses a stand-in that fits the role, or else the name.
-`ContainerVariables.apply` later writes these choices into the objects.
+config uses it for, such as `brokers`, or "" if that is unknown. If the variable is unset, or is a
+credential or an address from a Secret, the lab chooses a stand-in that fits the role, or else the
+name. `ContainerVariables.apply` later writes these choices into the objects.
 """
 
 import functools
@@ -66,7 +66,7 @@ _SET_BY_RUNTIME = re.compile(
 """The container runtime sets these, and Splunk's build of the Collector computes the last one."""
 
 _REPLACED_IN_SECRETS = {"brokers", "topic", "name_part", "user", "password", "pem", *ADDRESS_ROLES}
-"""The plan shows addresses and topics, so those from a Secret are replaced like credentials."""
+"""Reports show addresses and topics, so those from a Secret are replaced like credentials."""
 _KIND_BY_REFERENCE = {
     "secretKeyRef": "Secret",
     "configMapKeyRef": "ConfigMap",
@@ -103,7 +103,7 @@ class VariableChoice:
     pod_field: str = ""
 
     def describe(self) -> str:
-        """Return the value as the plan shows it, which is never a credential itself."""
+        """Return the value in words for the user, which never reveal a credential."""
         if self.pod_field:
             return f"the pod's {self.pod_field}"
         if self.role == "password":
@@ -134,7 +134,7 @@ class ContainerVariables:
     _cached_definitions: dict[str, _Definition] | None = None
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
-        """Return a variable's value. Choose one if it is missing or is a credential in a Secret."""
+        """Return a variable's value, and note its use. A stand-in is remembered in `chosen`."""
         self.used.add(name)
         if name in self.chosen:
             return self.chosen[name].value
@@ -205,22 +205,20 @@ class ContainerVariables:
         return [name for name, (value, _) in self._definitions().items() if value is None]
 
     def guessed(self) -> set[str]:
-        """Return the variables whose chosen value fits no particular use."""
+        """Return the variables that got a filler, because neither role nor name told their use."""
         without_role = [choice for choice in self.chosen.values() if not choice.role]
         return {choice.name for choice in without_role if choice.value in (_ANY_TEXT, _ANY_FOLDER)}
 
     def set_address(self, name: Text, address: str) -> None:
-        """Choose this address as the value of an unset variable."""
         self.chosen[name] = VariableChoice(name, "url", address, self._definition_of(name).key)
 
     def how_to_set(self, *names: str) -> str:
-        """Return the advice for giving these variables a value."""
         if self.container.draft.kind == "chart":
             return "set it in the chart's values"
         return " ".join(f"--set {name}=VALUE" for name in names)
 
     def apply(self) -> None:
-        """Write the chosen values into the objects, with a sentence for the plan about each."""
+        """Write the chosen values into the objects, and tell the user about each."""
         container = self.container
         substitutions = container.draft.substitutions
 

@@ -33,7 +33,7 @@ _REGEX_SYNTAX = re.compile(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}")
 
 @dataclass(slots=True)
 class WriterSelection:
-    """Holds the plan's sentences about the rules. Without the `options`, no line arrives."""
+    """Holds sentences for the user about the rules, and the `options` that any line needs."""
 
     warnings: list[str] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)
@@ -41,7 +41,7 @@ class WriterSelection:
 
 
 def select_writers(routes: Sequence[_Route], writers: WriterPods) -> WriterSelection:
-    """Judge the routes that the writers' lines can take."""
+    """Tell which routes drop the writers' lines, and which options would change that."""
     open_routes = [route for route in routes if not _dropping_rules(route, writers)]
     if routes and not open_routes:
         return _without_open_route(routes, writers)
@@ -93,11 +93,11 @@ def _describe(rule: PodRule, action: str) -> str:
 
 
 def _advice_for_rule_alone(rule: PodRule, writers: WriterPods) -> str:
-    """Advise on a rule that no writers pass together with the others, which may be on branches."""
+    """Advise on one rule of a route that cannot be passed. Its rules may be on other branches."""
     if options := _find_options([rule], writers):
         return f"This rule alone keeps them with {' '.join(options)}"
 
-    fixed = _fixed_fields(rule)
+    fixed = _fields_without_option(rule)
     if len(fixed) == len(rule.keeps.fields):
         return "No option changes that, so remove the rule for the test."
     if fixed:
@@ -109,7 +109,7 @@ def _advice_for_rule_alone(rule: PodRule, writers: WriterPods) -> str:
 
 def _describe_unknown_outcome(rule: PodRule) -> str:
     doubt = "The lab cannot tell whether it keeps the writers"
-    fixed = _fixed_fields(rule)
+    fixed = _fields_without_option(rule)
     if not fixed:
         return f"{doubt}; if no line arrives, use {OPTIONS}."
 
@@ -126,8 +126,7 @@ def _has_option(pod_field: PodField) -> bool:
     return pod_field.kind == "namespace" or pod_field.kind in _ATTRIBUTE_BY_FIELD_KIND
 
 
-def _fixed_fields(rule: PodRule) -> list[str]:
-    """Return the fields that the rule tests and that no option of the writers sets."""
+def _fields_without_option(rule: PodRule) -> list[str]:
     return [str(pod_field) for pod_field in rule.keeps.fields if not _has_option(pod_field)]
 
 
@@ -136,9 +135,9 @@ def _find_options(route: _Route, writers: WriterPods) -> list[str]:
     changed = writers
     while dropping := _dropping_rules(route, changed):
         must_pass = [dropping[0], *(rule for rule in route if rule not in dropping)]
-        for variant in itertools.islice(_variants(dropping[0].keeps, changed), _TRIES_MAX):
-            if not _dropping_rules(must_pass, variant):
-                changed = variant
+        for proposal in itertools.islice(_proposals(dropping[0].keeps, changed), _TRIES_MAX):
+            if not _dropping_rules(must_pass, proposal):
+                changed = proposal
                 break
         else:
             return []
@@ -157,7 +156,7 @@ def words_in(texts: Sequence[str]) -> list[str]:
     return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for word in words]
 
 
-def _variants(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
+def _proposals(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
     """Yield the writers with the test's words in one of its fields, then in two, then in three."""
     words = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
     settable = list(filter(_has_option, test.fields))[:6]

@@ -32,7 +32,7 @@ _APPLIED_OPTIONS = (
     "commonAnnotations",
 )
 _IGNORED_OPTIONS = ("version", "commonLabels", "replicas", "recurse")
-"""These options of `kustomize` and `directory` need no kustomization."""
+"""These options of a source are accepted, but are not passed on to kustomize."""
 
 
 class _Parameter(Fields):
@@ -116,7 +116,7 @@ def is_application(item: Object) -> bool:
 
 
 def candidate(item: Object) -> Candidate[Object]:
-    """Return an Application with the names by which it can be selected."""
+    """Return an Application with its name and its chart, by which --release can select it."""
     sources = sections(section(item, "spec").get("sources")) or [section(item, "spec", "source")]
     charts = [source.get(key) for key in ("chart", "path") for source in sources]
     chart = next(filter(None, charts), "")
@@ -124,7 +124,7 @@ def candidate(item: Object) -> Candidate[Object]:
 
 
 def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
-    """Return the objects that Argo CD would install, except those of other charts."""
+    """Return what Argo CD would install, except other charts. Set the renderer's namespace."""
     name = section(item, "metadata").get("name")
     if item["kind"] == "ApplicationSet":
         command = f"argocd appset generate {renderer.wrapper} -o yaml | lab shipper test -"
@@ -268,7 +268,7 @@ def _inline_values(application: _Application, source: _Source, helm: _Helm) -> T
 def _read_file(
     name: str, folder: Path | None, release: Release, renderer: Renderer
 ) -> TextFile | None:
-    """Read a file in the chart. `$REF/PATH` and `/PATH` start at the repository's root instead."""
+    """Read a file of the chart, or return None. `$REF/PATH` and `/PATH` start at the git root."""
     if name.startswith(("$", "/")):
         path = renderer.repository.find_path(name.partition("/")[2])
     elif folder:

@@ -1,4 +1,4 @@
-"""Reads a wrapper into a typed model, so that an error can name the malformed field."""
+"""Reads a file of Flux, Argo CD, helmfile or kustomize into a model that names malformed fields."""
 
 from typing import Any, Self
 
@@ -28,7 +28,7 @@ class Fields(BaseModel):
 
     @classmethod
     def read(cls, written: Any, label: str) -> Self:
-        """Return the model of a parsed wrapper, which messages call `label`."""
+        """Validate parsed YAML, which an error message calls `label`."""
         try:
             return cls.model_validate(written)
         except ValidationError as error:

@@ -1,6 +1,6 @@
 """Recognises the fleet.yaml of Rancher Fleet, which the lab does not read.
 
-The refusal translates the bundle into a command that tests its chart with its values.
+The error for such a *bundle* has a command that tests the bundle's chart with its values instead.
 """
 
 import posixpath
@@ -24,11 +24,11 @@ def refuse_fleet_bundle(file: TextFile, chart: str = "") -> None:
     bundle = section(next(iter(yaml_documents(file)), None))
     if section(bundle, "helm"):
         cause = "it is a bundle of Rancher Fleet, which the lab does not read"
-        advice = f"give its chart and its values: {_test_command(bundle, file.label, chart)}"
+        advice = f"give its chart and its values: {_equivalent_command(bundle, file.label, chart)}"
         raise Refused(f"use {file.label}", cause, advice)
 
 
-def _test_command(bundle: dict[str, Any], path: str, given_chart: str) -> str:
+def _equivalent_command(bundle: dict[str, Any], path: str, given_chart: str) -> str:
     helm = section(bundle, "helm")
     folder = posixpath.dirname(path)
     name = str(helm.get("chart", "."))

@@ -1,7 +1,7 @@
 """Renders a HelmRelease of Flux (https://fluxcd.io/flux/components/helm/helmreleases).
 
 A HelmRelease refers to other objects for its chart's source and for further values. The lab finds
-them in the working copy.
+them in the user's checkout of the repository, and `Renderer` runs Helm and collects the notes.
 """
 
 import base64
@@ -22,7 +22,7 @@ from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
 _VARIABLE = re.compile(r"\$(?P<escaped>\$\{)|\$\{(?P<name>\w+):?=(?P<default>[^}]*)\}")
 """These two forms are Flux's own. A plain `${NAME}` may be the shipper's variable, so it stays."""
 _STAND_IN_PASSWORD = "stand-in-password"  # noqa: S105
-"""This is fixed, because the digest of the rendered objects must be the same in each process."""
+"""A random password would change the hash of the rendered objects from one process to the next."""
 
 
 class _Reference(Fields):
@@ -82,7 +82,7 @@ def is_helm_release(item: Object) -> bool:
 
 
 def candidate(item: Object) -> Candidate[Object]:
-    """Return a HelmRelease with the names by which it can be selected."""
+    """Return a HelmRelease with its name and its chart, by which --release can select it."""
     spec = section(item, "spec")
     chart = section(spec, "chart", "spec").get("chart") or section(spec, "chartRef").get("name")
     return Candidate(str(section(item, "metadata").get("name")), str(chart or ""), item)
@@ -99,7 +99,7 @@ def render_helm_release(item: Object, renderer: Renderer) -> TextFile:
     name = spec.release_name or "-".join(filter(None, [spec.target_namespace, metadata.name]))
     namespace = spec.target_namespace or metadata.namespace
     release = Release(label, "", name, namespace, advice=renderer.chart_advice)
-    chart = _locate_chart(release, written, renderer)
+    chart = _set_chart(release, written, renderer)
 
     _add_values_files(release, chart, renderer)
     for reference in spec.values_from:
@@ -135,7 +135,7 @@ def _substitute(tree: Any, owner: Object, renderer: Renderer) -> Any:
     return _VARIABLE.sub(replacement, tree) if isinstance(tree, str) else tree
 
 
-def _locate_chart(release: Release, written: _HelmRelease, renderer: Renderer) -> _ChartSpec:
+def _set_chart(release: Release, written: _HelmRelease, renderer: Renderer) -> _ChartSpec:
     """Set the release's chart, repository and version, and return the fields that name them."""
 
     def spec_of(source: _Reference) -> dict[str, Any]:
@@ -202,9 +202,9 @@ def _add_values_files(release: Release, chart: _ChartSpec, renderer: Renderer) -
 def _add_referenced_values(
     release: Release, reference: _ValuesReference, namespace: str, item: Object, renderer: Renderer
 ) -> None:
-    """Add an entry of `values_from`. `holder` is the ConfigMap or Secret that it names."""
+    """Add the values of the ConfigMap or Secret that an entry of `values_from` names."""
     located = renderer.repository.find_object(reference.kind, reference.name, namespace)
-    file, holder = located or ("", {})
+    file, holder = located or ("", {})  # The holder is that object, or empty if it is missing.
     text = None if "sops" in holder else _referenced_text(holder, reference)
 
     if text is not None:

@@ -65,7 +65,7 @@ class _State(Fields):
     environment_values: dict[str, Any] = Field({}, alias="renderedvalues")
 
     def installs(self, release: dict[str, Any]) -> bool:
-        """Return whether a release is on. Its `condition` names a value of the environment."""
+        """Return whether a release is enabled. Its `condition` names a value that must be true."""
         if release.get("installed") is False:
             return False
         *parents, key = str(release.get("condition") or "").split(".")
@@ -85,7 +85,7 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
     if file is None or any(
         _NEEDS_HELMFILE.search(line.partition(" #")[0]) for line in file.lines()
     ):
-        states = _build(path, renderer)
+        states = _run_helmfile_build(path, renderer)
     else:
         states = [(path.parent, _read_state(file))]
 
@@ -107,7 +107,7 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
     written = _Release.read(entry, label)
     namespace = written.namespace or state.namespace
     release = Release(label, written.chart, written.name, namespace, advice=renderer.chart_advice)
-    _locate_chart(release, written, state, folder)
+    _set_chart(release, written, state, folder)
     if Path(release.chart).is_absolute() and not release.is_local and not renderer.chart:
         cause = f"{written.chart} is not a chart"
         raise Refused(f"use {label}", cause, f"correct the path, or {advice}")
@@ -129,8 +129,8 @@ def _read_state(file: TextFile) -> _State:
     return _State().model_copy(update=fields | {"repositories": repositories})
 
 
-def _build(path: Path, renderer: Renderer) -> list[tuple[Path, _State]]:
-    """Let helmfile fill in templates and environments, and return each state after its folder."""
+def _run_helmfile_build(path: Path, renderer: Renderer) -> list[tuple[Path, _State]]:
+    """Let helmfile fill in templates and environments. Return pairs of a folder and its state."""
     name = shown_path(path)
     program = shell.which("helmfile")
     if program is None:
@@ -169,7 +169,7 @@ def _build(path: Path, renderer: Renderer) -> list[tuple[Path, _State]]:
     ]
 
 
-def _locate_chart(release: Release, written: _Release, state: _State, folder: Path) -> None:
+def _set_chart(release: Release, written: _Release, state: _State, folder: Path) -> None:
     """Resolve a chart that is written as a path or as REPO/NAME."""
     prefix, _, name = written.chart.partition("/")
     repository = next((known for known in state.repositories if known.name == prefix), None)
@@ -188,7 +188,7 @@ def _add_values(
     release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer
 ) -> None:
     handler = written.missing_file_handler or state.missing_file_handler
-    for index, entry in enumerate(written.values or [{}]):  # A fix needs a place for new values.
+    for index, entry in enumerate(written.values or [{}]):  # `lab shipper fix` may add values.
         if isinstance(entry, dict):
             origin = Origin("helmfile", written.name, ("values", index))
             release.values.append(inline_values(entry, release.label, origin))

@@ -3,7 +3,7 @@
 The lab renders those charts itself, because kustomize would download them into the user's folder,
 and the version in the lab's kubectl does not work with Helm 4. It then copies the kustomization and
 its bases to a temporary folder, with the charts' objects as plain resources, and runs kustomize
-there. Such a copy also lets kustomize see the files of an overlay (`lab.logs.inputs.overlay`).
+there. The copy also has the files that `lab shipper fix` has changed in memory (`overlay`).
 """
 
 import json
@@ -180,7 +180,7 @@ def _referenced_paths(folder: Path, tree: _Tree) -> Iterator[Path]:
 
 
 def _render_charts(trees: dict[Path, _Tree], renderer: Renderer) -> dict[Path, list[TextFile]]:
-    """Render all charts, since patches may refer to any. Only the shipper's gets the options."""
+    """Render all charts, since patches may refer to any. The user's options go to the shipper's."""
     written = {file: _Kustomization.read(tree, shown_path(file)) for file, tree in trees.items()}
     candidates = []
     for file, kustomization in written.items():

@@ -1,7 +1,7 @@
 """Replaces a HelmRelease or an Application among manifests by the objects that it installs.
 
-These wrappers of Flux and Argo CD are Kubernetes objects themselves. So they can be in any file of
-manifests, and a chart or another wrapper can generate them.
+These *wrappers* of Flux and Argo CD name a chart and its values. They are Kubernetes objects, so
+they can be in any file of manifests, and a chart or another wrapper can generate them.
 """
 
 import json
@@ -37,7 +37,7 @@ def generated_wrappers(renderer: Renderer) -> list[str]:
 def unwrap(
     files: Sequence[TextFile], renderer: Renderer, names: Collection[str] = ()
 ) -> Sequence[TextFile]:
-    """Return the objects of the shipper's release, and the other objects in its namespace.
+    """Render the shipper's wrapper, and return its objects with the others in its namespace.
 
     Plain manifests are returned as they are. `names` limits the wrappers to choose from.
     """
@@ -75,12 +75,12 @@ def _pending_wrappers(files: Sequence[TextFile], renderer: Renderer) -> list[Can
 def _with_names(
     wrappers: list[Candidate[Object]], names: Collection[str]
 ) -> list[Candidate[Object]]:
-    def has_part(wrapper: Candidate[Object]) -> bool:
+    def contains_a_name(wrapper: Candidate[Object]) -> bool:
         # A kustomization may have added a prefix or a suffix to the name.
         return any(name in wrapper.name for name in names)
 
     exact = [wrapper for wrapper in wrappers if wrapper.name in names]
-    return exact or list(filter(has_part, wrappers))
+    return exact or list(filter(contains_a_name, wrappers))
 
 
 def _is_installed_too(item: Object, renderer: Renderer) -> bool:

@@ -1,6 +1,7 @@
 """Selects the shipper's release in a wrapper, applies the user's options to it, and renders it.
 
-One `Renderer` is passed to all code that reads an input, and collects the sentences for the plan.
+A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values. All
+code that reads an input shares one `Renderer`, and adds to it. `Renderer.draft` then ends the work.
 """
 
 from collections.abc import Callable, Sequence
@@ -48,21 +49,18 @@ class Candidate(Generic[T]):
 
 @dataclass(slots=True, repr=False)
 class Renderer:
-    """Renders the charts of one input, and collects what the plan says about them.
+    """Renders the charts of one input, and collects the `notes` about them for the user.
 
     Args:
-        source: the input with the user's options.
         wrapper: the file or folder that is read, as the user named it.
-        repository: the working copy around the wrapper.
         chart: the chart that the user gives in place of the wrapper's own, if any.
         values: the user's values files, which are applied after the wrapper's.
-        tested: the shipper's release, once it is rendered.
+        tested: the shipper's release. It is None until `render_tested` sets it and `namespace`.
         namespace: the namespace that the wrapper gives to objects without one.
-        notes: the sentences for the plan.
         secrets: the values that came from Secrets.
         added: the files with objects that the user gives with -f, unless a wrapper has taken them.
         unwrapped: the HelmReleases and Applications that have been replaced by their objects.
-        files: the manifests of the draft.
+        files: all manifests, once `draft` has been called.
         warnings: a sentence for each of the user's values files that seems to have no effect.
     """
 
@@ -94,7 +92,6 @@ class Renderer:
         return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
 
     def missing_chart(self, label: str, cause: str) -> Refused:
-        """Return the error for a chart that the lab cannot locate."""
         return Refused(f"find the chart of {label}", cause, self.chart_advice)
 
     def note_missing_values_file(self, name: str) -> None:
@@ -172,7 +169,7 @@ class Renderer:
         return rendered
 
     def render(self, release: Release) -> TextFile:
-        """Render a release as it is."""
+        """Render a release without the user's options."""
         if self.wrapper:
             chart = shown_path(Path(release.chart)) if release.is_local else release.chart
             if release.version:
@@ -188,7 +185,7 @@ class Renderer:
         return charts.read_from_chart(self.with_chosen_chart(release), name, str(self.helm()))
 
     def draft(self, files: Sequence[TextFile], label: str) -> Draft:
-        """Return the objects of the rendered files, with everything that was collected."""
+        """Remember the rendered files, and return their objects with the notes and secrets."""
         self.files = [*files, *self.added]
         draft = draft_of_files(self.files, label, "chart" if self.tested else "manifests")
         draft.namespace = self.namespace
@@ -206,7 +203,7 @@ class Renderer:
         return draft
 
     def for_generated_wrapper(self, label: str, release: str) -> "Renderer":
-        """Return the renderer for the next level. The user's values apply only to the outermost."""
+        """Return a renderer for an inner wrapper. It shares the notes, but gets no user values."""
         options = {"values": [], "set_values": [], "version": "", "release": release}
         return Renderer(
             self.source.model_copy(update=options),

@@ -1,6 +1,7 @@
 """Finds the files and objects that a wrapper refers to, in the user's working copy.
 
-Flux and Argo CD would get them from git or from the cluster, and the lab asks neither.
+A *wrapper* is a HelmRelease of Flux or an Application of Argo CD. Those tools would get its files
+and objects from git or from the cluster, and the lab asks neither.
 """
 
 import contextlib
@@ -28,7 +29,7 @@ class Repository:
 
     Args:
         folder: the absolute path of the wrapper's folder.
-        objects: the objects that the user has given, each after its file's name. Later ones win.
+        objects: the objects that the user has given, as `(file name, object)`. Later ones win.
         used: the objects that only hold values for a chart, and are therefore not installed.
     """
 
