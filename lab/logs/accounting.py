@@ -1,7 +1,8 @@
 """Accounts for every log line of an experiment.
 
 Each line has its pod's name and a sequence number, so a missing line is noticed. The pod's *tally*
-says how many lines were written, and the *arrivals* say which of them are in Kafka:
+says how many lines were written, and the *arrivals* say which of them are in Kafka. `arrivals.seen`
+has a byte for each number, which is 1 if that line has arrived; index 0 is unused and always 1:
 
     written = delivered + backlog + dropped + gone_with_pod + unaccounted + filtered
 """
@@ -23,7 +24,7 @@ class LineCounts:
     """Says where the log lines went.
 
     Args:
-        written: the lines that the app wrote, with delivered ones that a killed app did not count.
+        written: the lines that the app wrote, also those that it was killed too early to count.
         delivered: the distinct lines in the topic.
         backlog: the lines of running pods that may still arrive.
         dropped: the lines of running pods that the shipper skipped: only later lines arrived.
@@ -31,8 +32,7 @@ class LineCounts:
         unaccounted: the lines that are not in the topic although a tally says that Kafka
             acknowledged them, which is a defect.
         duplicates: the lines that were delivered again. They are not part of the sum.
-        filtered: an estimate of the lines that the shipper also leaves out without a fault, as a
-            sampler does.
+        filtered: an estimate of the lines that the shipper leaves out on purpose, as by sampling.
     """
 
     written: int = 0
@@ -61,8 +61,7 @@ def account_for_lines(
         arrivals: the lines in the shipper's topic.
         running: the pods that still exist.
         acks: whether the acknowledged lines in the tallies are this shipper's.
-        settled: whether the shipper no longer fills gaps, which then count as dropped and not as
-            backlog.
+        settled: whether the shipper no longer fills gaps, so that they are dropped, not backlog.
     """
     total = LineCounts(duplicates=arrivals.duplicates)
     for pod in tallies.keys() | arrivals.seen.keys():
@@ -87,9 +86,9 @@ def account_for_lines(
 
 
 def steady_baseline(arrivals: LineArrivals, written: Mapping[str, int]) -> Baseline:
-    """Return what the shipper left out in the steady phase, from each pod's first arrived line on.
+    """Return what the shipper left out before the fault, from each pod's first arrived line on.
 
-    `written` has the number of lines that each pod had written in that phase.
+    `written` has the number of lines that each pod had written by then.
     """
     spans = []
     for pod, seen in arrivals.seen.items():
@@ -144,7 +143,7 @@ def missing_periods(
 
         begin_ago_s = round(now_s - begin_s, 1)
         end_ago_s = round(now_s - end_s, 1)
-        share = max(0.1, round(missing / written, 1))
+        share = max(0.1, round(missing / written, 1))  # A small loss must not be rounded to 0.
         if periods and periods[-1][1:] == [begin_ago_s, share]:
             periods[-1][1] = end_ago_s
         else:

@@ -41,13 +41,12 @@ UNREADABLE_SAMPLE_BYTES = 400
 CHECKPOINT_INTERVAL_S = 3.0
 """The time at which a lost line was written is known to this precision."""
 UNCOUNTED_LINES_MAX = 1_000_000
-"""A pod cannot be further ahead of the last reading of its tally, because a flood has at most
-50,000 lines a second."""
+"""An id further beyond a pod's last count is false: pods write at most 50,000 lines a second."""
 UNEXPECTED_IDS_MAX = 200_000
-"""Ids of unknown pods are kept, because a new pod's lines can arrive before its tally is read."""
+"""Ids of unknown pods are kept, because a new pod's lines can arrive before `expect` names it."""
 
 _Line = tuple[tuple[bytes, bytes], bool]
-"""A line is `((pod, number), is_whole)`. It is a plain tuple, because a flood has millions."""
+"""A line is `((pod, number), is_whole)`. It is a plain tuple, because there can be millions."""
 
 
 class LineArrivals:
@@ -94,7 +93,6 @@ class LineArrivals:
 
     @property
     def duplicates(self) -> int:
-        """Return the number of lines that arrived again."""
         return self.repeated.total()
 
     def highest_number(self, pod: str) -> int:
@@ -128,7 +126,6 @@ class LineArrivals:
             self._count(waiting, now_s)
 
     def add(self, batches: Iterable[Batch], now_s: float) -> None:
-        """Count the lines in these batches."""
         lines = [line for batch in batches for line in self._find_lines(batch)]
         if lines:
             self._count(lines, now_s)
@@ -145,6 +142,7 @@ class LineArrivals:
         if len(lines) <= batch.records:
             return lines
 
+        # A record may have its line twice. `line[0][0]` is the pod.
         expected = [line for line in lines if line[0][0] in self._written]
         unexpected = [line for line in lines if line[0][0] not in self._written]
         return _merge_copies(expected, batch.records) + _merge_copies(unexpected, batch.records)
@@ -235,14 +233,10 @@ def _merge_copies(lines: list[_Line], records: int) -> list[_Line]:
 class TopicFollower:
     """Reads each committed record of the shippers' topics once.
 
-    One thread may poll while others read the counts.
+    One thread may poll while others read the counts. The lock only keeps two polls apart.
 
     Args:
-        shippers: the shippers to follow.
-        reader: the connection to the broker.
-        clock: for time-outs and the times of arrival.
-        topics: regular expressions for all topics of a shipper, by its name, if it has others than
-            `Shipper.topic`.
+        topics: regular expressions for a shipper's topics, by its name. They replace its `topic`.
         sized: whether the lines state their length.
 
     Attributes:
@@ -341,12 +335,11 @@ class TopicFollower:
             self.checkpoints.append((self._clock.now_s(), written))
 
     def count_lines(self) -> int:
-        """Return the number of lines that arrived in all topics, with duplicates."""
+        """Return the lines in all topics, with duplicates and an estimate of the unread ones."""
         return sum(
             arrivals.counted_lines() + arrivals.unread_lines()
             for arrivals in self.arrivals.values()
         )
 
     def close(self) -> None:
-        """Close the connection to the broker."""
         self._reader.close()

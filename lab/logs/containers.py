@@ -1,6 +1,6 @@
 """Finds the shippers' containers in pods, reads their logs, and explains why one does not start.
 
-A stock shipper runs in the workload's pods or in the lab's DaemonSet (`lab.logs.objects`). A
+A *stock* shipper comes with the lab, and runs in the app's pods or in the lab's DaemonSet. A
 *deployment* is a user's shipper with pods of its own, whose logs may contain secrets.
 """
 
@@ -21,13 +21,13 @@ SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 LOG_TAIL_LINES = 12
 _LINE_CHARS_MAX = 500
 _SECRET_LINES_MAX = 100
-"""An RSA key of 4096 bits has 52 lines in PEM."""
+"""No secret is expected to have more lines. An RSA key of 4096 bits has 52 in PEM."""
 
 _IMAGE_IS_MISSING = re.compile(
     r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)",
     re.IGNORECASE,
 )
-"""With such a reason and message, an image will not arrive by itself, unlike after a time-out."""
+"""This matches the errors of an image pull that a retry cannot cure, unlike a time-out."""
 _PERMANENT_WAITING_REASONS = (
     "CreateContainerConfigError",
     "ErrImageNeverPull",

@@ -1,8 +1,8 @@
 """Waits for the shippers at the end of an experiment's run, and counts where the log lines went.
 
-The result becomes the history's `accounting` event. The lab's own logger notes in its pod's tally
-what Kafka has acknowledged, so it needs hardly any wait. Any other shipper is waited for until its
-lines have arrived or it has fallen silent. `lab.logs.accounting` does the sums.
+The result becomes the run's `accounting` event. A pod's *tally* counts the lines that it wrote.
+The lab's own logger adds what Kafka has acknowledged, so it needs hardly any wait. Any other
+shipper is waited for until its lines have arrived or it has fallen silent.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -27,30 +27,29 @@ SETTLE_S = 60.0
 """Missing lines count as dropped if no gap has opened or closed for this long. The Collector's
 longest retry interval is 45 s."""
 LATE_LINES_WAIT_S = 150.0
-"""This wait is also the default of `workload.late_lines_s`."""
+"""Missing lines are awaited this long, unless an experiment sets `workload.late_lines_s`."""
 IN_FLIGHT_S = 5.0
 """A logger with a tally gets this long for the lines that were written just before the count."""
 IN_FLIGHT_LINES = 1000
-"""More lines than this are a flood's backlog, which is not waited for."""
+"""More missing lines than this are a real backlog, which is not waited for."""
 
 
 @dataclass(frozen=True, slots=True)
 class _ShipperCount:
-    """Holds one shipper's lines. `unsent_at_pod_end` is `gone_with_pod` without skipped lines."""
+    """Holds one shipper's counts. `unsent_at_pod_end` is `gone_with_pod` minus lasting gaps."""
 
     lines: LineCounts
     unsent_at_pod_end: int
 
     @property
     def is_incomplete(self) -> bool:
-        """Return whether lines of running pods are missing."""
         return bool(self.lines.backlog or self.lines.dropped)
 
 
 def count_acknowledged(
     topics: TopicFollower, tallies: Mapping[str, Tally], running: Collection[str], clock: Clock
 ) -> dict[str, Any]:
-    """Return the fields of the `accounting` event for a logger that keeps a tally.
+    """Wait briefly for the lab's own logger, and return the fields of the `accounting` event.
 
     Raises:
         Unavailable: the topic cannot be read.
@@ -82,12 +81,11 @@ def count_arrived(
     lines of running pods never arrived, and it has sent nothing new for `SETTLE_S`.
 
     Args:
-        topics: has followed the run.
+        topics: the follower that has read the shippers' topics during the run.
         tallies: the final tally of each pod.
-        list_running: names the pods that exist and are not being deleted. The lines of other pods
-            are not waited for.
+        list_running: names the pods that are not being deleted. Only their lines are waited for.
         clock: for the wait.
-        steady_s: the length of the steady phase, which shows what is left out without a fault.
+        steady_s: the time before the fault, which shows what the shipper leaves out on purpose.
         wait_s: how long to wait for missing lines; up to twice as long while they are still coming.
 
     Raises:

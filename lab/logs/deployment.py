@@ -22,9 +22,9 @@ OutputKind = Literal["kafka", "opensearch", "otlp-grpc", "otlp-http", "loki", "s
 OWNER_LABEL = "cascade-lab/shipper"
 """All objects and pods of a deployment have this label, with its name."""
 EVERY_LINE = "*"
-"""An output that gets all lines has this route."""
+"""This is the `Output.route` of an output that gets all lines."""
 OTHER_PROGRAM = "other"
-"""A shipper whose config the lab does not read has this program."""
+"""This is the `Deployment.program` of a shipper whose config the lab does not read."""
 DEPLOYMENT_NOTE_HEADINGS = {
     "substitutions": "The lab supplied or changed",
     "left_out": "The lab left out",
@@ -131,7 +131,6 @@ class Output:
             that is computed at run time.
         route: a key that is equal for outputs that get the same lines. It is `EVERY_LINE` for an
             output that gets all lines, and empty if the lines are unknown.
-        kind: the output's protocol.
         addresses: the servers among which the output chooses, unless it writes to Kafka.
     """
 
@@ -175,11 +174,8 @@ class Deployment:
 
     Args:
         name: the shipper's name in plans and reports.
-        kind: the kind of input.
         program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
         objects: the objects to apply, with namespaces and stand-ins for secrets and certificates.
-        workload: the shipper's pods.
-        images: the images that the objects run.
         brokers: the addresses that must lead to the lab's Kafka.
         topics: a regular expression for each topic, or family of computed topics, of the outputs.
         digest: a hash of the input's files, which changes when one of them is edited.
@@ -191,7 +187,7 @@ class Deployment:
         samples: whether one of these settings may drop lines by chance or by a count.
         rate_limit: the lowest limit on the rate among these settings.
         retry_pause_s: the longest pause between retries; infinite if the pauses grow without limit.
-        line_age_s_max: when a Kafka output gives a line up, or None if the config is unread.
+        line_age_s_max: the age at which a Kafka output drops a line; None if the config is unread.
         outputs: the config's outputs. Those whose lines cannot be told apart are merged.
         tested: the paths of the config's inputs that read the logs of the lab's pods.
         untested: a sentence for each part of the config about which a shipper test says nothing.
@@ -200,8 +196,7 @@ class Deployment:
         secrets: the values that must not appear in any output.
         topic_names: the topics whose whole name is known before the shipper runs.
         discovery_s: the longest time until the shipper notices a new log file.
-        warnings: a sentence with advice for each thing that may not work in the lab, such as an
-            output that the lab cannot serve.
+        warnings: a sentence with advice for each thing that may not work in the lab.
         config_files: the config files that were read, by their names in messages.
         components: the plugins that the Collector or Filebeat needs, such as `receivers.filelog`.
         stand_in_images: the lab's images that run in place of some of `images`, by replaced name.

@@ -27,7 +27,7 @@ _RULES = (
     "-j REJECT",
 )
 _RULE_LINES = "".join(f"-A {CHAIN} {rule}\n" for rule in _RULES)
-_HOOKS = "INPUT FORWARD OUTPUT"
+_BUILT_IN_CHAINS = "INPUT FORWARD OUTPUT"
 _IPV6_RULE = f"! -o lo -m comment --comment {CHAIN} -j REJECT"
 _SERVICE_RANGE_HALVES = "198.19.192.0/21 198.19.200.0/21"
 """A node has an `unreachable` route to the service range (`lab.clusters.kind.network`), which would
@@ -46,7 +46,7 @@ iptables-restore -w --noflush <<END
 :{CHAIN} - [0:0]
 {_RULE_LINES}COMMIT
 END
-for hook in {_HOOKS}; do
+for hook in {_BUILT_IN_CHAINS}; do
   iptables -w -C $hook -j {CHAIN} 2>/dev/null || iptables -w -I $hook -j {CHAIN}
 done
 for range in {_SERVICE_RANGE_HALVES}; do ip route replace $range dev eth0; done
@@ -59,7 +59,7 @@ fi
 
 # The hosts files are bind mounts, so they must be rewritten in place.
 _UNBLOCK_SCRIPT = f"""
-for hook in {_HOOKS}; do
+for hook in {_BUILT_IN_CHAINS}; do
   while iptables -w -D $hook -j {CHAIN} 2>/dev/null; do :; done
   while ip6tables -w -D $hook {_IPV6_RULE} 2>/dev/null; do :; done
 done
@@ -78,10 +78,7 @@ done
 
 
 def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
-    """Reject connections and DNS queries that leave the lab from these nodes and their pods.
-
-    Calling the function again does no harm.
-    """
+    """Reject connections and DNS queries that leave the lab from these nodes. It is idempotent."""
     in_parallel(names, lambda node: nodes.shell(node, _BLOCK_SCRIPT, timeout_s=TIMEOUT_S))
 
 

@@ -1,7 +1,7 @@
 """Tells the lines that a config drops on purpose from those that a fault cost.
 
 A *sampler* drops a steady share of the lines. The lab measures that share while nothing goes wrong
-(the *baseline*), such as in the control scenario, and excuses as many lines as chance allows. A
+(the *baseline*), as in a test's *control* scenario, and excuses as many lines as chance allows. A
 *rate limit* drops what was written too fast. A *gap* is a run of missing lines; a very long gap is
 a loss under either kind of filter.
 """
@@ -13,7 +13,7 @@ from math import inf, log, sqrt
 from lab.logs.deployment import RateLimit
 
 STANDARD_DEVIATIONS = 4
-"""A random sampler exceeds this by chance in one of 30,000 counts."""
+"""Missing lines beyond this are a loss. A random sampler exceeds it in one of 30,000 counts."""
 LONG_GAP_CHANCE = 1e-6
 """A gap is a loss if a random sampler leaves one as long in less than this share of the counts."""
 SAMPLER_GAPS_MIN = 5
@@ -69,7 +69,7 @@ class Baseline:
 
 
 def sampler_baseline(written: int, gaps: Sequence[int]) -> Baseline:
-    """Return what a sampler has left out of the control, whose gaps have these lengths.
+    """Return what a sampler left out while nothing went wrong. `gaps` has the gaps' lengths.
 
     Long gaps are losses, but what is long depends on the share. So the share is estimated again
     without the long gaps until none remains.
@@ -92,7 +92,7 @@ def rate_limited(
 
     Args:
         limit: the config's limit.
-        written: the lines that were written.
+        written: the number of lines that were written.
         writing_s: the time in which they were written.
         others_per_s: the rate of the uncounted lines that share the limit.
         gaps: the lengths of the gaps. A gap that outlasts two of the limit's windows is a loss.

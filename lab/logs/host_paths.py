@@ -44,13 +44,13 @@ note() {{
   fi
 }}
 """
-_EMPTY_SCRIPT = f"""
+_DELETE_NEW_SCRIPT = f"""
 cd {RECORD_FOLDER} 2>/dev/null || exit 0
 touch absent present folders
 {_LIST_ENTRIES} | grep -vxFf present >>absent || true
 xargs -r -d '\\n' rm -rf --one-file-system -- <absent
 """
-_REMOVE_SCRIPT = f"{_EMPTY_SCRIPT}rm -r {RECORD_FOLDER}"
+_UNINSTALL_SCRIPT = f"{_DELETE_NEW_SCRIPT}rm -r {RECORD_FOLDER}"
 
 
 def record_host_paths(
@@ -69,15 +69,12 @@ def record_host_paths(
 
 def remove_new_host_paths(nodes: Nodes, names: Sequence[str]) -> None:
     """Delete what has appeared at the recorded paths, and the record, if a node has one."""
-    in_parallel(names, lambda node: nodes.shell(node, _REMOVE_SCRIPT, timeout_s=TIMEOUT_S))
+    in_parallel(names, lambda node: nodes.shell(node, _UNINSTALL_SCRIPT, timeout_s=TIMEOUT_S))
 
 
 def empty_host_paths(nodes: Nodes, node: str) -> None:
-    """Delete what has appeared on one node, so that a new shipper starts without state.
-
-    The record is kept.
-    """
-    nodes.shell(node, _EMPTY_SCRIPT, timeout_s=TIMEOUT_S)
+    """Delete what has appeared on one node, but keep the record. A new shipper starts empty."""
+    nodes.shell(node, _DELETE_NEW_SCRIPT, timeout_s=TIMEOUT_S)
 
 
 def _host_path_uses(deployment: Deployment) -> Iterator[tuple[str, str]]:

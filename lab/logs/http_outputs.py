@@ -72,7 +72,7 @@ def _merged_addresses(outputs: Sequence[Output]) -> tuple[HttpAddress, ...]:
 def shared_address_sentences(
     outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
 ) -> Iterator[str]:
-    """Yield a note for each shared endpoint that can hide a loss, or whose login is unchecked."""
+    """Yield a note for each endpoint where one output can hide another's loss, or logins differ."""
     can_hide_loss = set()
     for first, second in pairs_with_same_lines(outputs, lines_by_route):
         can_hide_loss |= _endpoints(first) & _endpoints(second)

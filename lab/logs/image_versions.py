@@ -6,9 +6,9 @@ The version tells which settings a config, or a fix for it, may use.
 import re
 
 Version = tuple[int, ...]
-"""A version has three numbers, such as `(3, 2, 0)`, or none if it is unknown."""
+"""A version has three numbers, such as `(3, 2, 0)`. The empty tuple means that it is unknown."""
 
-_NAME_PATTERNS = {
+_PATTERN_BY_PROGRAM = {
     "fluent-bit": r"fluent-bit:v?([1-9](?:\.\d+){0,2})",
     "otel-collector": (
         r"(?:opentelemetry-collector|otel-collector|otelcol)(?:-contrib|-k8s)?"
@@ -28,8 +28,8 @@ _FLUENT_BIT_BY_AWS_VERSION = {
     "2.8": "1.6.0",
     "2.0": "1.3.3",
 }
-"""AWS's image has its own version numbers. The table has the releases in its changelog that gained
-a setting of the fixes, newest first."""
+"""AWS numbers its image differently. These releases from its changelog, newest first, are those
+that added a setting which `lab shipper fix` uses."""
 
 
 def parse_version(text: str) -> Version:
@@ -48,9 +48,9 @@ def image_version(program: str, image: str) -> Version:
     if program == "fluent-bit" and (match := re.fullmatch(_AWS_TAG, name, re.ASCII)):
         return _fluent_bit_in_aws_image(parse_version(match[1]))
 
-    if program not in _NAME_PATTERNS:
+    if program not in _PATTERN_BY_PROGRAM:
         return ()
-    match = re.fullmatch(_NAME_PATTERNS[program] + _TAG_SUFFIX, name, re.ASCII)
+    match = re.fullmatch(_PATTERN_BY_PROGRAM[program] + _TAG_SUFFIX, name, re.ASCII)
     return parse_version(match[1]) if match else ()
 
 

@@ -1,7 +1,7 @@
 """Installs deployments on a kind cluster, and removes them again.
 
-An installation consists of the shippers' own objects, the servers that stand in for their
-destinations, and firewall rules that keep them inside the lab. Before anything changes, a *record*
+A *deployment* is a user's log shipper. It is installed with the servers that stand in for its
+destinations, and firewall rules that keep it inside the lab. Before anything changes, a *record*
 file lists the objects that will be created. With it, any later process can remove the installation.
 """
 
@@ -27,7 +27,7 @@ from lab.logs.pod_specs import pod_specs, pod_template
 RECORD_FILE = "installed-shippers.json"
 """The record is in the cluster's state folder until the installation's removal is confirmed."""
 PODS_TIMEOUT_S = 180.0
-"""This chosen limit leaves room for a readiness probe with an initial delay of two minutes."""
+"""This limit leaves room for a readiness probe with an initial delay of two minutes."""
 REMOVAL_TIMEOUT_S = 120.0
 """Kubernetes needs at least 5 s to delete a namespace, and far longer on a busy machine."""
 
@@ -163,7 +163,6 @@ def forget(cluster: Target) -> None:
 
 
 def _installers(deployments: Sequence[Deployment]) -> list[Installer]:
-    """Return an installer for each server that the deployments need."""
     installers: list[Installer] = []
     if uses_kafka(deployments):
         installers.append(KafkaInstaller(deployments))
@@ -348,7 +347,9 @@ def _delete_remaining_pods(kube: Kube) -> str | None:
     pods = containers.deployed_pods(kube)
 
     # With a grace period of 0, a pod would vanish from the API while it can still write to a node.
-    not_hurried = [pod for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != 1]
-    for namespace in {pod["metadata"]["namespace"] for pod in not_hurried}:
+    without_short_grace = [
+        pod for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != 1
+    ]
+    for namespace in {pod["metadata"]["namespace"] for pod in without_short_grace}:
         kube.delete_pods(OWNER_LABEL, grace_s=1, namespace=namespace)
     return f"{len(pods)} pods remain" if pods else None

@@ -1,4 +1,4 @@
-"""Loads a chart, a wrapper, manifests, a config file or a stock shipper as a `Deployment`.
+"""Loads a log shipper from its chart, its manifests or its config file, as a `Deployment`.
 
 The input is first read into a *draft*, which holds its Kubernetes objects and collects notes for
 the user. The steps in `lab.logs.inputs` then find the shipper, read its config, and change the
@@ -88,10 +88,10 @@ def load_deployment(
     Two loads in one process give the same passwords and keys.
 
     Args:
-        source: the input. Relative paths start in the current folder.
+        source: the user's input. Relative paths start in the current folder.
         helm: returns the path of helm; it is called only for a chart.
         kubectl: returns the path of kubectl; it is called only for a kustomization.
-        writers: the pods whose logs the shipper must read.
+        writers: the pods that write the test's lines, whose logs the shipper must read.
         kafka_only: whether the lab serves no other output, as in an experiment.
 
     Raises:
@@ -161,7 +161,7 @@ def _adapt_to_lab(
     # Lead the outputs to the lab's servers.
     settings.untested += shared_topic_sentences(settings.outputs, settings.lines_by_route)
     _collect_secrets(shipper)
-    _check_brokers(draft, settings.brokers)
+    _stand_in_for_brokers(draft, settings.brokers)
     _stand_in_for_servers(shipper)
 
     # Make the pod run without the user's cluster.
@@ -282,8 +282,8 @@ def _collect_secrets(shipper: FoundShipper) -> None:
         draft.secrets.update(credentials_in_tree(spec.get("env")))
 
 
-def _check_brokers(draft: Draft, brokers: list[BrokerAddress]) -> None:
-    """Refuse addresses that cannot lead to the lab's Kafka, and say that the others do."""
+def _stand_in_for_brokers(draft: Draft, brokers: list[BrokerAddress]) -> None:
+    """Refuse addresses that cannot lead to the lab's Kafka, and add a note about the others."""
     protocols: dict[tuple[str, int], str] = {}
     for broker in brokers:
         address = f"{broker.host}:{broker.port}"
@@ -315,7 +315,7 @@ def _check_brokers(draft: Draft, brokers: list[BrokerAddress]) -> None:
 
 
 def _stand_in_for_servers(shipper: FoundShipper) -> None:
-    """Check the addresses of HTTP and gRPC outputs, and say that they lead to the lab's servers."""
+    """Check the HTTP and gRPC addresses, drop their Services, and add notes for the user."""
     draft = shipper.container.draft
     settings = shipper.settings
     check_addresses(draft.label, settings.http_outputs, settings.brokers)

@@ -27,7 +27,7 @@ first line takes up to 12 s."""
 def nothing_shipped_error(
     kube: Kube, shipper: Shipper, arrivals: LineArrivals, waited_s: float
 ) -> Aborted:
-    """Return the error for a shipper of `lab.logs.table` from which no line has arrived."""
+    """Return the error for one of the lab's own shippers from which no line has arrived."""
     if arrivals.unreadable:
         sample = repr(arrivals.unreadable)[2:-1]  # Leave out the b and the quotes.
         return _unreadable_error(shipper.name, sample)
@@ -50,7 +50,7 @@ def nothing_shipped_error(
 def nothing_delivered_error(
     kube: Kube, deployment: Deployment, arrivals: LineArrivals, waited_s: float
 ) -> Aborted:
-    """Return the error for a deployment from which no line has arrived, without its secrets."""
+    """Return the error for a user's shipper from which no line has arrived, without secrets."""
     rejection = arrivals.first_rejection
     if arrivals.unreadable and not deployment.filters and not rejection:
         sample = _printable(deployment, arrivals.unreadable.decode(errors="replace"), is_cut=True)

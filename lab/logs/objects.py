@@ -31,8 +31,7 @@ _NODE_LOG_FOLDERS = {
     "containers": "/var/log/containers",
     "docker": "/var/lib/docker/containers",
 }
-"""The files in /var/log/containers link to /var/log/pods, and with Docker those link to Docker's
-own folder."""
+"""All are needed: symlinks lead from "containers" to "pods", and with Docker on to "docker"."""
 _SIDECAR_FOLDERS = {"log": "/var/log/app", "tally": "/var/lib/cascade-lab/tally"}
 _SIDECAR_LOG_VARIABLES = {
     "LOG_FILE": "/var/log/app/app.log",
@@ -74,7 +73,7 @@ def read_shipper_config(path: str) -> str:
 def component_files(shippers: Sequence[Shipper]) -> dict[str, Any]:
     """Return the content of each file of the component, by name.
 
-    A component with a DaemonSet must follow manifests/factors/stdout.
+    If it has a DaemonSet, apply it after manifests/factors/stdout, which makes the app log there.
     """
     resources = {"configs.json": _config_map(shippers)}
     per_node = [shipper for shipper in shippers if shipper.per_node]

@@ -1,4 +1,4 @@
-"""Describes a deployment in labelled rows of text, for `--dry-run` and for reports.
+"""Describes a user's shipper in labelled rows of text, the *plan*, for `--dry-run` and reports.
 
 The rows tell the user what the lab found in the input, what it supplies, and what it leaves out:
 
@@ -49,7 +49,7 @@ def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
 
 
 def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[PlanRow]:
-    """Return the rows of a deployment without secrets. `coverage` adds what is tested and not."""
+    """Return the rows without secrets. `coverage` adds the rows "Tested" and "Not tested"."""
     workload = deployment.workload
     texts_by_label = {
         "Shipper": [_describe_shipper(deployment)],
@@ -102,7 +102,7 @@ def _describe_broker(broker: BrokerAddress) -> str:
 
 
 def _readable_topic(pattern: str) -> str:
-    """Undo `lab.logs.topics.topic_pattern`."""
+    """Turn the regular expression of a topic back into its name with wildcards, as in `logs-*`."""
     return pattern.removeprefix("(?!__)").replace(".*", "*").replace("\\", "")
 
 

@@ -1,6 +1,6 @@
 """Finds the pod specs in Kubernetes objects, and builds the parts of the lab's own shipper pods.
 
-The lab builds such pods for stock shippers, and for an input that is only a config file.
+The lab builds such pods for the shippers that come with it, and for a user's bare config file.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from lab.logs.deployment import Object
 
 DAEMON_SET_RESOURCES = {"requests": {"cpu": "35m", "memory": "64Mi"}, "limits": {"memory": "512Mi"}}
-"""A shipper in a DaemonSet requests the CPU of seven sidecars."""
+"""A shipper in a DaemonSet requests as much CPU as seven sidecars, which request 5m each."""
 
 
 def pod_template(item: Object) -> Object | None:

@@ -20,14 +20,12 @@ class Shipper:
     """Describes one shipper with one config.
 
     Args:
-        name: the shipper's name in experiments and reports.
         image: the container image. The lab pulls or builds those named `cascade-lab/...` on demand.
         command: the command, or empty for the image's entrypoint. Kubernetes expands `$(VARIABLE)`.
         config: the path of the config file, if any; absolute or relative to the project.
         per_node: whether the shipper runs once on each node and reads the pods' stdout, instead of
             as a sidecar that reads a file.
         service: the systemd unit, if the shipper runs on the node itself and not in a pod.
-        topic: the topic that the shipper writes to.
         deployed: whether the shipper is installed from its own objects (`lab.logs.install`), which
             then also name its image and topics.
     """
@@ -55,15 +53,15 @@ _FILEBEAT_OPTIONS = (
 )
 """With these options Filebeat runs as any user: it logs to stderr, accepts a config file of any
 owner, and writes only to its state folder."""
-_OPTIONS_OF_VARIANTS = {
+_EXTRA_OPTIONS_BY_NAME = {
     "otel-collector-lossless": ("--feature-gates=stanza.synchronousLogEmitter",)
 }
 """Without this gate, the Collector saves its offset before the last lines are in its queue, and a
 kill loses them."""
 
 DEPLOYED_SHIPPER = Shipper(OWN_SHIPPER, per_node=True, topic="lab-compared", deployed=True)
-"""This shipper stands for `workload.deployment`. Its topic is only the prefix of the compared
-shippers' topics, and it must not write there."""
+"""This stands for the user's shipper in an experiment's `workload.deployment`. It must not write to
+its `topic`, which is only the prefix for the topics of the shippers that run beside it."""
 
 STOCK_SHIPPERS = (
     Shipper(OWN_SHIPPER),
@@ -105,7 +103,7 @@ STOCK_SHIPPERS = (
 """Each can run as a sidecar or as a DaemonSet. Next to each default config is a lossless one."""
 
 
-def _variants(stock: Shipper) -> Iterator[Shipper]:
+def _entries_of(stock: Shipper) -> Iterator[Shipper]:
     """Yield a sidecar and a DaemonSet for each config of a stock shipper."""
     config_by_name = {stock.name: ""}
     if stock.config:
@@ -116,7 +114,7 @@ def _variants(stock: Shipper) -> Iterator[Shipper]:
         }
 
     for name, config in config_by_name.items():
-        command = stock.command + _OPTIONS_OF_VARIANTS.get(name, ())
+        command = stock.command + _EXTRA_OPTIONS_BY_NAME.get(name, ())
         sidecar = replace(stock, name=name, config=config, command=command)
         yield sidecar
         yield replace(sidecar, name=f"{name}-daemonset", per_node=True)
@@ -125,6 +123,6 @@ def _variants(stock: Shipper) -> Iterator[Shipper]:
 _ALL_SHIPPERS = (
     Shipper(DEFAULT_SHIPPER, "cascade-lab/workload:1", ("python3", "-S", "logger.py")),
     Shipper("docker-fluentd", per_node=True, service="fluentd-collector.service"),
-    *(variant for stock in STOCK_SHIPPERS for variant in _variants(stock)),
+    *(entry for stock in STOCK_SHIPPERS for entry in _entries_of(stock)),
 )
 SHIPPERS: Mapping[str, Shipper] = {shipper.name: shipper for shipper in _ALL_SHIPPERS}

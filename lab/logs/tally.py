@@ -41,13 +41,13 @@ class Tally:
 
 
 def parse(raw: bytes) -> Tally:
-    """Parse the first `SIZE_BYTES` of `raw`, which must have that many."""
+    """Parse the start of `raw`, which must have at least `SIZE_BYTES`."""
     return Tally(*_FILE_LAYOUT.unpack_from(raw)[:6])
 
 
 def parse_tallies(files: Mapping[str, bytes]) -> dict[str, Tally]:
     """Return the tally of each pod, from the files of `Nodes.read_counter_files`.
 
-    A file of another size is not a tally, or not yet.
+    A file of another size is skipped: it is not a tally, or is still incomplete.
     """
     return {pod: parse(raw) for pod, raw in files.items() if len(raw) == SIZE_BYTES}

@@ -1,8 +1,8 @@
 """Matches topics with wildcards, and merges the Kafka outputs whose lines cannot be told apart.
 
 The lab has one broker, and knows an output only by its topics. A config may compute a topic at run
-time, which is written with a wildcard, as in `logs-*`. Outputs with equal *routes* get the same
-lines, and `lines_by_route` has patterns for the lines of each route.
+time, which is written with a wildcard, as in `logs-*`. An output's *route* is a key that is equal
+for outputs with the same lines. `lines_by_route` has patterns for the sources of those lines.
 """
 
 import re
@@ -69,7 +69,7 @@ def pairs_with_same_lines(
 ) -> Iterator[tuple[Output, Output]]:
     """Yield the pairs of outputs that can get the same line."""
     for first, second in combinations(outputs, 2):
-        first_lines = lines_by_route.get(first.route, ["*"])
+        first_lines = lines_by_route.get(first.route, ["*"])  # An unknown route may get any line.
         second_lines = lines_by_route.get(second.route, ["*"])
         if any(patterns_overlap(*patterns) for patterns in product(first_lines, second_lines)):
             yield first, second

@@ -18,12 +18,12 @@ OWNER_KIND = "ConfigMap"
 """The writers' controller is the ConfigMap with their program. A ReplicaSet would delete or replace
 them, and Kubernetes deletes pods whose owner does not exist."""
 NAME_LABEL = "app.kubernetes.io/name"
-USUAL_LABELS = {"app": WORKLOAD_NAME, NAME_LABEL: WORKLOAD_NAME}
+USUAL_LABELS = {"app": WORKLOAD_NAME, NAME_LABEL: WORKLOAD_NAME}  # Most real pods have these.
 OPTIONS = "--writer-namespace, --writer-namespace-label, --writer-label and --writer-annotation"
 LABELLED_NAMESPACE = "writers"
 """The lab's namespace outlasts a test, so writers whose namespace needs labels run in this one."""
 
-_LASTING_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
+_CLUSTER_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
 _DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
 _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
@@ -46,7 +46,7 @@ class WriterPods:
 
     def __post_init__(self) -> None:
         if self.namespace_labels and self.namespace == LAB_NAMESPACE:
-            object.__setattr__(self, "namespace", LABELLED_NAMESPACE)
+            object.__setattr__(self, "namespace", LABELLED_NAMESPACE)  # The class is frozen.
 
         self._check_namespace()
         for kind, entries in self._entries_by_kind():
@@ -55,7 +55,7 @@ class WriterPods:
 
     @property
     def all_labels(self) -> dict[str, str]:
-        """Return the usual labels of a team's pod and the user's, which replace them."""
+        """Return `USUAL_LABELS`, if the writers have them, overridden by the user's labels."""
         usual_labels = USUAL_LABELS if self.has_usual_labels else {}
         return {**usual_labels, **self.labels}
 
@@ -65,7 +65,7 @@ class WriterPods:
         return {**self.namespace_labels, "kubernetes.io/metadata.name": self.namespace}
 
     def for_outputs(self, outputs: Iterable[Output]) -> "WriterPods":
-        """Return the writers for a test with these outputs. With OpenSearch, no label is added.
+        """Return the writers for a test with these outputs. OpenSearch gets no `USUAL_LABELS`.
 
         OpenSearch reads a dot as nesting. An index that has the label `app` from any pod rejects
         `app.kubernetes.io/name`, and the reverse.
@@ -92,7 +92,7 @@ class WriterPods:
         ]
 
     def _check_namespace(self) -> None:
-        if self.namespace_labels and _LASTING_NAMESPACE.fullmatch(self.namespace):
+        if self.namespace_labels and _CLUSTER_NAMESPACE.fullmatch(self.namespace):
             raise Refused(
                 f"label the namespace {self.namespace}",
                 "it belongs to the cluster, so its labels would outlast the test",
