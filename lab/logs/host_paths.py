@@ -17,8 +17,17 @@ RECORD_FOLDER = "/var/lib/cascade-lab/host-paths"
 TIMEOUT_S = 60.0
 """Deleting a disk buffer of 500 MB takes a few seconds on a busy machine."""
 
-_SYSTEM_FOLDERS = (
-    "/proc/*|/sys/*|/dev/*|/run/*|/var/log/pods/*|/var/log/containers/*|/var/log/journal/*"
+_SYSTEM_FOLDERS = "|".join(
+    f"/{folder}/*"
+    for folder in (
+        "proc",
+        "sys",
+        "dev",
+        "run",
+        "var/log/pods",
+        "var/log/containers",
+        "var/log/journal",
+    )
 )
 _LIST_ENTRIES = (
     'while IFS= read -r folder; do find "$folder" -mindepth 1 -maxdepth 1; done <folders'

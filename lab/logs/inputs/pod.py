@@ -29,11 +29,12 @@ _PATHS_ON_EVERY_NODE = (
 _LENIENT_PATH_TYPES = {"Directory": "DirectoryOrCreate", "File": "FileOrCreate", "Socket": ""}
 """These types of hostPath replace those that must exist. The empty type checks nothing."""
 _CLUSTER_FIELDS = ("nodeSelector", "nodeName", "affinity", "runtimeClassName", "imagePullSecrets")
-_SYSTEM_FOLDERS = (
-    *("/bin", "/boot", "/dev", "/etc", "/kind", "/lib", "/proc", "/root", "/run", "/sbin"),
-    *("/sys", "/usr", "/opt/cni", "/var/run", "/var/lib/cascade-lab", "/var/lib/cni"),
-    *("/var/lib/containerd", "/var/lib/docker", "/var/lib/etcd", "/var/lib/kubelet"),
-    *("/var/lib/systemd", "/var/log/containers", "/var/log/journal", "/var/log/pods"),
+_SYSTEM_FOLDERS = tuple(
+    """
+    /bin /boot /dev /etc /kind /lib /proc /root /run /sbin /sys /usr /opt/cni /var/run
+    /var/lib/cascade-lab /var/lib/cni /var/lib/containerd /var/lib/docker /var/lib/etcd
+    /var/lib/kubelet /var/lib/systemd /var/log/containers /var/log/journal /var/log/pods
+    """.split()  # noqa: SIM905
 )
 """A shipper's state is never in or above one of these folders of a node."""
 _SHARED_FOLDERS = {"/tmp", "/var/tmp", "/home", "/mnt"}
