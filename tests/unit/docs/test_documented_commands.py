@@ -43,6 +43,9 @@ OTHER_PROGRAMS = {
     "promtool",
     "prometheus",
     "kafka-configs.sh",
+    "cat",
+    "sudo",
+    "systemctl",
 }
 BASELINE = "20260101T120000Z-baseline"
 """The manual uses this name for a run of the reader."""
