@@ -75,13 +75,13 @@ class CacheLocator(UserProvidedCacheLocator):
 
 
 def _choose_cache_folder() -> tuple[Path, str | None]:
-    """Return the cache folder and None, or else a temporary folder and why that is needed."""
+    """Create the cache folder. Return it and None, or else a temporary one and the reason."""
     inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
-    if inherited and _why_folder_is_unusable(Path(inherited)) is None:
+    if inherited and _create_and_check_folder(Path(inherited)) is None:
         return Path(inherited), None
 
     folder = _cache_folder_for_sources()
-    problem = _why_folder_is_unusable(folder)
+    problem = _create_and_check_folder(folder)
     if problem is None:
         return folder, None
 
@@ -102,8 +102,8 @@ def _cache_folder_for_sources() -> Path:
     return cache() / "simulator" / digest.hexdigest()[:16]
 
 
-def _why_folder_is_unusable(folder: Path) -> str | None:
-    """Create the folder if it is missing. Return why it cannot be used, or None if it can."""
+def _create_and_check_folder(folder: Path) -> str | None:
+    """Return why the folder cannot hold the cache, or None if it can."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         TemporaryFile(dir=folder).close()
@@ -119,7 +119,8 @@ def _why_folder_is_unusable(folder: Path) -> str | None:
     return None
 
 
+# Numba reads its settings when a function is decorated, so they are made on import.
 CACHE_FOLDER, CACHE_PROBLEM = _choose_cache_folder()
-"""The compiled code is in this folder. If there is a problem, it is lost when the process ends."""
+"""If there is a problem, the folder is a temporary one, and is deleted when the process ends."""
 _numba_config.CACHE_DIR = str(CACHE_FOLDER)
 _numba_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"

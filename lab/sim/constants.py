@@ -2,6 +2,9 @@
 
 Each value has its source, or says that it is assumed. The sources are memberlist 1b4c746, serf
 a24f620 and consul 1332f72. Times are whole milliseconds, which is the gossip pool's time step.
+
+A member *probes* another with a ping. Without an ack, it asks *relays* to ping for it, and then
+*suspects* the target. In a *push/pull*, two members exchange their complete lists over TCP.
 """
 
 from dataclasses import dataclass, field
@@ -32,8 +35,8 @@ NACK_BYTES = 12
 INDIRECT_NODES_MAX = 4
 """The arrays have room for this many relays of a probe. The largest default is 3."""
 RELAY_DELAY_MS = 2
-"""An indirect ping and its nack take two extra hops, so that a nack that is sent after 500 ms
-misses a deadline of 1 s."""
+"""A request to a relay and its nack take two extra hops. Because of them, a nack that is sent
+500 ms after the ping's time-out of 500 ms just misses a deadline of 1 s."""
 TIMEOUT_SCALE_MAX = 8
 """A bad health score makes a probe up to this many times as long (memberlist config.go
 AwarenessMaxMultiplier)."""
@@ -41,7 +44,7 @@ AwarenessMaxMultiplier)."""
 SOCKET_BUFFER_BYTES = 2 * 212_992
 """The receive buffer is Linux's default maximum, which the kernel doubles for its accounting."""
 PACKET_OVERHEAD_BYTES = 768
-"""The kernel charges this much besides a packet's payload: the least that a datagram counts as."""
+"""Even an empty datagram takes this much of the receive buffer. The payload comes on top."""
 MESSAGES_PER_MS = 50
 """An agent reads this many messages in a millisecond. No figure is published, so it is assumed."""
 PUSH_PULL_ENTRY_US = 20
@@ -49,6 +52,8 @@ PUSH_PULL_ENTRY_US = 20
 PUSH_PULLS_MAX = 128
 """Since Consul 1.2.3 (2018-08-08), a member serves at most this many push/pulls at a time. Older
 versions have no limit (memberlist net.go maxPushPullRequests, PR #158)."""
+NO_PUSH_PULL_LIMIT = 0
+"""This is `push_pulls_max` in the older versions. Compiled code needs an integer, not None."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +115,7 @@ LIFEGUARD_OFF = Lifeguard(probe=False, suspicion=False, buddy=False)
 
 @dataclass(frozen=True, slots=True)
 class Rules:
-    """Holds all settings of a pool. If `push_pulls_max` is 0, push/pulls have no limit."""
+    """Holds all settings of a gossip pool."""
 
     timing: Timing = field(default_factory=Timing)
     lifeguard: Lifeguard = field(default_factory=Lifeguard)

@@ -1,4 +1,4 @@
-"""Provides closed formulas about a gossip pool.
+"""Provides closed formulas about a gossip pool, the Consul agents that tell each other who is up.
 
 The first four are memberlist's own, at commit 1b4c746, and the simulated pool runs by them. The
 others predict what a pool does, and validate.py compares the simulation with them.
@@ -9,7 +9,7 @@ import math
 from lab.sim.constants import COMPOUND_HEADER_BYTES, COMPOUND_MESSAGE_BYTES, UDP_BUFFER_BYTES
 
 PUSH_PULL_SCALE_THRESHOLD = 32
-"""Push/pulls become rarer in a pool with more members than this."""
+"""In a pool with more members than this, *push/pulls* (exchanges of whole lists) become rarer."""
 
 
 def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
@@ -21,14 +21,16 @@ def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
     Args:
         members: the length of the accuser's list, with the dead that it still remembers.
         interval_ms: the time between two probes.
-        mult: `Timing.suspicion_mult`.
+        mult: memberlist's SuspicionMult, which is 4 in a LAN.
     """
     scale = max(1.0, math.log10(max(1.0, float(members))))
     return mult * int(scale * 1000) * interval_ms // 1000
 
 
 def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
-    """Return a suspicion's length, which falls from `max_ms` to `min_ms` at `wanted` confirmations.
+    """Return how long a member is suspected, given how many others have confirmed the suspicion.
+
+    The time falls from `max_ms` without confirmations to `min_ms` with `wanted` of them.
 
     Source: memberlist suspicion.go:89 remainingSuspicionTime, and newSuspicion.
     """
@@ -69,10 +71,11 @@ def updates_per_s_max(
 
 
 def rumour_coverage(transmissions: float) -> float:
-    """Return the share of a large pool that an update reaches, if each carrier sends it T times.
+    """Return the share z of a large pool that an update reaches.
 
-    This is the final size of a branching process: the positive root of z = 1 - exp(-T z), which is
-    found by iteration. In an overloaded pool, T itself depends on z; see `coverage_at_load`.
+    Each member that hears the update sends it T = `transmissions` times. That is a branching
+    process, whose final size is the positive root of z = 1 - exp(-T z), found here by iteration.
+    In an overloaded pool, T itself depends on z; see `coverage_at_load`.
     """
     if transmissions <= 1:
         return 0.0
@@ -98,7 +101,7 @@ def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
 
 
 def first_detection_periods() -> float:
-    """Return the mean number of periods until a dead member is first probed, which is 1.58.
+    """Return the mean number of probe periods until a dead member is first probed, which is 1.58.
 
     In each period, it is probed with the probability 1 - 1/e, whatever the size of the pool (SWIM,
     DSN 2002, section 3).

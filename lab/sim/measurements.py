@@ -1,6 +1,7 @@
 """Runs small experiments on a simulated gossip pool, each of which measures one property.
 
-validate.py repeats them with several seeds, and compares the results with published ones.
+validate.py repeats them with several seeds, and compares the results with published ones. Those of
+*the paper* are about Lifeguard (arXiv 1707.00788), which keeps slow members from accusing others.
 """
 
 import math
@@ -20,7 +21,6 @@ DETECTION_WATCH_S = 40
 """The pool has this long to detect a death."""
 
 PAPER_MEMBERS = 128
-"""The pools of the Lifeguard paper (arXiv 1707.00788) had this size."""
 PAPER_ALPHA = 5
 """The paper's tables use this suspicion multiplier. Their beta of 6 is `suspicion_max_mult`."""
 PAPER_RUN_S = 120
@@ -30,7 +30,7 @@ ANOMALIES_BEGIN_S = 5
 
 
 class BlockingPattern(NamedTuple):
-    """Describes an *anomaly*: some members are blocked again and again, all at the same time.
+    """Describes an *anomaly*: some members get no CPU again and again, all at the same time.
 
     Args:
         blocked_ms: the length of a blocked window (the paper's D).
@@ -128,10 +128,10 @@ def measure_push_pulls_per_s(members: int, duration_s: int, rng: np.random.Gener
 def measure_anomaly(
     anomaly: BlockingPattern, lifeguard: Lifeguard, rng: np.random.Generator
 ) -> Counter[str]:
-    """Run the Lifeguard paper's *interval experiment*, in which a few members are often blocked.
+    """Run the paper's *interval experiment*, in which the pool's first members have the anomaly.
 
-    The result counts how often healthy members were marked as failed (`false_positives`), how often
-    by another healthy member (`healthy`), and the `packets` and `bytes` that were sent.
+    The result counts how often any member marked a healthy one as failed (`false_positives`), how
+    often a healthy member did (`false_positives_at_healthy`), and the `packets` and `bytes` sent.
     """
     size = PoolSize(members=PAPER_MEMBERS, names=PAPER_MEMBERS)
     pool = GossipPool(size, paper_rules(lifeguard), rng, _blocking_actions(anomaly))
@@ -143,12 +143,11 @@ def measure_anomaly(
         false_positives=pool.sum_counter("false_positives"),
         packets=pool.sum_counter("packets"),
         bytes=pool.sum_counter("bytes"),
-        healthy=pool.sum_counter("false_positives", is_healthy),
+        false_positives_at_healthy=pool.sum_counter("false_positives", is_healthy),
     )
 
 
 def _blocking_actions(anomaly: BlockingPattern) -> Iterator[ScriptAction]:
-    """Yield the blocked windows of one run, for the pool's first members."""
     period_ms = anomaly.blocked_ms + anomaly.free_ms
     for begin_ms in range(1000 * ANOMALIES_BEGIN_S, 1000 * PAPER_RUN_S, period_ms):
         for member in range(anomaly.members):

@@ -1,13 +1,14 @@
 """Simulates for `lab sim pool` how variants of a gossip pool cope with the churn of a cascade.
 
-All variants have the same scenario. After 30 calm seconds, half of the pods are replaced in each of
-three minutes. Their agents die without leaving the pool, and new ones join. Some evicted agents
-keep running, as on nodes whose kubelet is gone. Some agents are on full nodes, and often wait for
-the CPU. The pool then gets six minutes to forget its *phantoms*: ended processes that are still
-listed as alive.
+The pool consists of the pods' Consul agents, and a *variant* (the table says "arm") is one way to
+run it. All variants have the same scenario. After 30 calm seconds, half of the pods are replaced in
+each of three minutes. Their agents die without leaving the pool, and new ones join. Some evicted
+agents keep running *unmanaged*, as on nodes whose kubelet is gone. Some are on *full* nodes, and
+often wait for the CPU. The pool then gets six minutes to forget its *phantoms*: ended processes
+that are still listed as alive.
 
-With encryption, all managed agents get a key one minute after the churn, as at Target. The evicted
-agents that still run have none, and are ignored from then on. With one agent per node, the pool has
+With encryption, all managed agents get a key one minute after the churn, as in the incident at the
+retailer Target. The unmanaged ones are ignored from then on. With one agent per node, the pool has
 a seventh of the members, and moving pods do not change it, so only the waits for the CPU remain.
 """
 
@@ -20,7 +21,7 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.agents import SERVER_COUNT, draw_cpu_stalls
 from lab.sim.chain.parameters import Costs
-from lab.sim.constants import PUSH_PULLS_MAX, Rules
+from lab.sim.constants import NO_PUSH_PULL_LIMIT, PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
 from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.thinned import create_pool, is_exact, thinning_factor
@@ -41,7 +42,7 @@ PODS_PER_NODE = 7
 PHANTOM_SHARE_MAX = 0.01
 """The pool has forgotten its dead when phantoms stay below this share of the listed members."""
 GOSSIP_KEY = 1
-"""This is the number of the only gossip key; 0 is plaintext."""
+"""Keys are numbers. Any other than `state.PLAINTEXT` would do."""
 
 CAVEATS = (
     (
@@ -60,7 +61,6 @@ CAVEATS = (
         "used again, a second cluster in the pool."
     ),
 )
-"""These caveats are printed with every result."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,7 +69,7 @@ class PoolVariant:
 
     Args:
         name: is shown in the table.
-        push_pulls_max: 0 for old versions of Consul, which have no limit.
+        push_pulls_max: how many exchanges of member lists an agent serves at a time.
         encrypted: whether the managed agents get a key after the churn.
         per_node: whether all pods of a node share one agent.
         pools: the number of pools that share the agents evenly. One of them is simulated.
@@ -87,13 +87,13 @@ class PoolVariant:
 
 
 POOL_VARIANTS = (
-    PoolVariant("old Consul (to 1.2.2)", push_pulls_max=0),
+    PoolVariant("old Consul (to 1.2.2)", NO_PUSH_PULL_LIMIT),
     PoolVariant("new Consul (from 1.2.3)"),
-    PoolVariant("old Consul, encrypted after the churn", push_pulls_max=0, encrypted=True),
+    PoolVariant("old Consul, encrypted after the churn", NO_PUSH_PULL_LIMIT, encrypted=True),
     PoolVariant("new Consul, encrypted after the churn", encrypted=True),
     PoolVariant("new Consul, one agent per node", per_node=True),
     PoolVariant("new Consul, ten pools", pools=10),
-    PoolVariant("old Consul, ten pools", push_pulls_max=0, pools=10),
+    PoolVariant("old Consul, ten pools", NO_PUSH_PULL_LIMIT, pools=10),
 )
 
 
@@ -106,15 +106,15 @@ class _Snapshot(NamedTuple):
     packets: int
 
 
-def simulate_variant(agents: int, arm: PoolVariant, seed: int, costs: Costs) -> dict[str, str]:
+def simulate_variant(agents: int, variant: PoolVariant, seed: int, costs: Costs) -> dict[str, str]:
     """Simulate one variant, and return its row of the table, keyed by the columns' headings.
 
     False positives are running members that were marked as failed. They and the packets are counted
     during the churn. "came back" is how often a member took an ended process for alive again.
     """
     rng = np.random.default_rng(seed)
-    size, actions = _build_churn_script(arm, arm.agents_per_pool(agents), rng, costs)
-    pool = create_pool(size, Rules(push_pulls_max=arm.push_pulls_max), rng, actions)
+    size, actions = _build_churn_script(variant, variant.agents_per_pool(agents), rng, costs)
+    pool = create_pool(size, Rules(push_pulls_max=variant.push_pulls_max), rng, actions)
 
     snapshots = {}
     for at_s in range(1, END_S + 1):
@@ -131,7 +131,7 @@ def simulate_variant(agents: int, arm: PoolVariant, seed: int, costs: Costs) -> 
     peak_queue_length = max(snapshot.mean_queue_length for snapshot in snapshots.values())
     resurrections_per_member = pool.sum_counter("resurrections") / size.members
     return {
-        "arm": arm.name,
+        "arm": variant.name,
         "members per pool": f"{size.members:,}",
         "false positives per member and minute": f"{false_positives_per_min:.3g}",
         "phantoms, peak": f"{100 * peak_phantom_share:.1f} %",
@@ -154,7 +154,7 @@ def describe_scenario(agents: int) -> str:
 
 
 def caveats_for(agents: int) -> tuple[str, ...]:
-    """Return `CAVEATS`, and one more if the largest pool is thinned."""
+    """Return `CAVEATS`, and one more if only a sample of the largest pool is simulated."""
     members = SERVER_COUNT + agents
     if is_exact(members):
         return CAVEATS
@@ -201,7 +201,7 @@ def _describe_time_to_forget(snapshots: dict[int, _Snapshot]) -> str:
 def _build_churn_script(
     variant: PoolVariant, agents: int, rng: np.random.Generator, costs: Costs
 ) -> tuple[PoolSize, NDArray[np.int64]]:
-    """Return the size that the pool needs, and the script of the whole scenario."""
+    """Return the size that the pool needs, and the scenario's actions (gossip/script.py)."""
     members = SERVER_COUNT + agents
     replacements = 0 if variant.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_S / 60)
     moments_ms = np.sort(rng.uniform(1000 * CHURN_BEGIN_S, 1000 * CHURN_END_S, replacements))
@@ -213,9 +213,8 @@ def _build_churn_script(
         if rng.random() >= UNMANAGED_AGENT_SHARE:
             actions.append(ScriptAction(at_ms, script.KILL, managed_agents[pod]))
         managed_agents[pod] = members + number
-        actions.append(
-            ScriptAction(at_ms, script.START, managed_agents[pod], number % SERVER_COUNT)
-        )
+        server_to_join = number % SERVER_COUNT
+        actions.append(ScriptAction(at_ms, script.START, managed_agents[pod], server_to_join))
 
     if variant.encrypted:
         # All get the key at once, and from then on accept only encrypted messages.

@@ -2,7 +2,8 @@
 
 Each row of the table has a published value, a range in which the simulation passes, and one
 simulated value per seed. The values come from the SWIM paper, memberlist's timers, a law of the
-pool's capacity, and the Lifeguard paper. measurements.py has the experiments.
+pool's capacity, and the paper on Lifeguard, which extends SWIM so that slow members cause fewer
+*false positives* (healthy members marked as failed). measurements.py has the experiments.
 
 The tolerances were fixed before the first run. A row that does not pass stays in the table, and the
 simulator must not be tuned to a row.
@@ -13,6 +14,7 @@ import math
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import numpy as np
 from numpy.random import default_rng
@@ -26,7 +28,7 @@ TOLERANCE_FACTOR = 2.0
 TOLERANCE_SHARE = 0.10
 """Rates, times, and ratios of messages and bytes must lie within this share."""
 TOLERANCE_COVERAGE = 0.1
-"""The coverage of an overloaded pool must lie within this distance."""
+"""A *coverage*, the share of the pool that hears an update, must lie within this distance."""
 
 KNOWN_DEVIATIONS = {
     "share of periods with fewer than 5 messages, N = 28": (
@@ -158,6 +160,10 @@ SWIM_RULES = Rules(
     LIFEGUARD_OFF,
 )
 """The paper ran SWIM with one relay, and with updates only on pings and acks."""
+COUNTED_PERIODS = 40
+DEATHS_PER_SEED = 20
+PROBE_DELAY_S = 1.75
+"""A death is first suspected after 1.5 to 2 s."""
 
 GOSSIP_PACKETS_PER_S = 15
 """A member with news sends three packets in each of five rounds a second."""
@@ -169,14 +175,14 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     """Yield SWIM's claims that load and detection time do not depend on the size of the pool."""
     for members in SWIM_POOL_SIZES:
         packets_by_seed = [
-            measurements.count_packets_per_period(members, SWIM_RULES, 40, default_rng(seed))
-            for seed in seeds
+            measurements.count_packets_per_period(members, SWIM_RULES, COUNTED_PERIODS, rng)
+            for rng in map(default_rng, seeds)
         ]
         means = [float(packets.mean()) for packets in packets_by_seed]
         target = f"messages per member and period, N = {members}"
         yield _within_share(target, 2.0, SWIM_SOURCE, means)
 
-        if members == 28:
+        if members == 28:  # The published share is for this size.
             shares = tuple(float((packets < 5).mean()) for packets in packets_by_seed)
             target = "share of periods with fewer than 5 messages, N = 28"
             yield ValidationRow(target, 0.99, SWIM_SOURCE, low=0.985, high=1.0, simulated=shares)
@@ -190,9 +196,8 @@ def swim_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
 
 
 def _mean_detection_periods(members: int, seed: int) -> float:
-    """Return after how many of SWIM's periods a dead member is first suspected, over 20 deaths."""
     delays_s = []
-    for death in range(20):
+    for death in range(DEATHS_PER_SEED):
         detection = measurements.measure_detection(members, SWIM_RULES, default_rng([seed, death]))
         delays_s.append(detection.suspected_after_s)
     return float(np.mean(delays_s)) / SWIM_PERIOD_S
@@ -209,7 +214,7 @@ def timer_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     suspicion_s = formulas.suspicion_timeout_ms(PAPER_MEMBERS, interval_ms, PAPER_ALPHA) / 1000
     target = f"first death noted, N = {PAPER_MEMBERS}, alpha {PAPER_ALPHA}, s"
     caveat = "derived: shortest suspicion and 1.5 to 2 s for the probe"
-    yield _within_share(target, suspicion_s + 1.75, "physics 3.2", failed_after_s, caveat)
+    yield _within_share(target, suspicion_s + PROBE_DELAY_S, "physics 3.2", failed_after_s, caveat)
 
     for members in (128, 1000):
         interval_s = formulas.push_pull_interval_ms(members, Timing().push_pull_ms) / 1000
@@ -285,23 +290,32 @@ LIFEGUARD_VARIANTS = {
 }
 """These are the rows of the paper's tables."""
 
+
+class _RatiosToSwim(NamedTuple):
+    """Holds a variant's counts divided by SWIM's. The fields are the keys of a `Tally`."""
+
+    false_positives: float
+    false_positives_at_healthy: float
+    packets: float
+    bytes: float
+
+
 PUBLISHED_RATIOS = {
-    "LHA-Probe": (0.6772, 0.3288, 0.9846, 0.9003),
-    "LHA-Suspicion": (0.0300, 0.0671, 1.1131, 1.0652),
-    "Buddy System": (0.9408, 0.4457, 1.0007, 0.9901),
-    "Lifeguard": (0.0153, 0.0189, 1.1059, 0.9797),
+    "LHA-Probe": _RatiosToSwim(0.6772, 0.3288, 0.9846, 0.9003),
+    "LHA-Suspicion": _RatiosToSwim(0.0300, 0.0671, 1.1131, 1.0652),
+    "Buddy System": _RatiosToSwim(0.9408, 0.4457, 1.0007, 0.9901),
+    "Lifeguard": _RatiosToSwim(0.0153, 0.0189, 1.1059, 0.9797),
 }
-"""The paper gives four ratios to SWIM for each variant: false positives, those of them at healthy
-members, messages, and bytes."""
 
 Tally = Counter[str]
 """A tally has the counts of `measure_anomaly`, summed over several runs."""
 
 ANOMALY_LENGTHS_MS = (128, 512, 2048, 8192, 16384, 32768)
 ANOMALY_INTERVALS_MS = (1, 4, 16, 64, 256, 1024, 4096, 16384)
-"""These two lists are from memory of the paper, and not verified."""
+"""In an *anomaly*, some members get no CPU for one of these lengths, again and again, with one of
+these intervals between. Both lists are from memory of the paper, and not verified."""
 ANOMALY_COUNTS = (2, 8, 16, 24, 32)
-"""The paper's list is, from memory, 1 to 32. With only these numbers, the grid takes minutes."""
+"""This many members are affected. The paper has 1 to 32, from memory; this subset takes minutes."""
 ANOMALY_GRID = [
     BlockingPattern(*cell)
     for cell in itertools.product(ANOMALY_LENGTHS_MS, ANOMALY_INTERVALS_MS, ANOMALY_COUNTS)
@@ -311,28 +325,28 @@ GRID_CAVEAT = (
 )
 
 
-def lifeguard_rows(cells: Mapping[str, Sequence[Tally]]) -> Iterator[ValidationRow]:
-    """Yield the rows of the paper's tables. `cells` has each variant's tallies, one per seed."""
+def lifeguard_rows(tallies: Mapping[str, Sequence[Tally]]) -> Iterator[ValidationRow]:
+    """Yield the rows of the paper's tables, from each variant's tallies, one per seed."""
     measures = (
         ("false positives", "false_positives", _within_factor),
-        ("false positives at healthy members", "healthy", _within_factor),
+        ("false positives at healthy members", "false_positives_at_healthy", _within_factor),
         ("messages", "packets", _within_share),
         ("bytes", "bytes", _within_share),
     )
-    for column, (title, count, compare) in enumerate(measures):
+    for title, key, compare in measures:
         for variant, published in PUBLISHED_RATIOS.items():
-            pairs = zip(cells[variant], cells["SWIM"], strict=True)
-            ratios = [tally[count] / max(1, swim[count]) for tally, swim in pairs]
+            pairs = zip(tallies[variant], tallies["SWIM"], strict=True)
+            ratios = [tally[key] / max(1, swim[key]) for tally, swim in pairs]
             target = f"{title}, {variant} / SWIM"
-            yield compare(target, published[column], LIFEGUARD_SOURCE, ratios, GRID_CAVEAT)
+            yield compare(target, getattr(published, key), LIFEGUARD_SOURCE, ratios, GRID_CAVEAT)
 
 
-def simulate_anomalies(configuration: str, seed: int, part: range) -> Tally:
+def simulate_anomalies(variant: str, seed: int, part: range) -> Tally:
     """Simulate a part of `ANOMALY_GRID` with one of the `LIFEGUARD_VARIANTS`.
 
     Each anomaly has its own seed, so the tallies of parts add up, however the grid is divided.
     """
-    lifeguard = LIFEGUARD_VARIANTS[configuration]
+    lifeguard = LIFEGUARD_VARIANTS[variant]
     total = Tally()
     for number in part:
         rng = default_rng([seed, number])

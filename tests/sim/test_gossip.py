@@ -20,7 +20,7 @@ def a_pool(
     names: int = 0,
     seed: int = 1,
 ) -> GossipPool:
-    size = PoolSize(members, names or members, notes_max=10_000)
+    size = PoolSize(members, names or members, log_rows=10_000)
     return GossipPool(
         size, rules or Rules(), np.random.default_rng(seed), actions or [], observers=[members - 1]
     )

@@ -51,8 +51,8 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
     found.simulate_second(1, [], [], 2000.0)
     assert found.extra_latency_ms() == pytest.approx(1000, rel=0.05)
     found.simulate_second(2, [], [], 2000.0)
-    assert (found.leader_changes, found.write_ms(2), found.read_ms(2)) == (1, None, None)
-    assert found.write_ms(5) is not None
+    assert (found.leader_changes, found.draw_write_ms(2), found.draw_read_ms(2)) == (1, None, None)
+    assert found.draw_write_ms(5) is not None
 
 
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
@@ -86,7 +86,7 @@ def test_a_change_wakes_all_blocking_queries_and_delays_other_requests() -> None
     assert found.extra_latency_ms() == 0
     found.simulate_second(2, failing(1), [], 0.0)
     assert found.extra_latency_ms() == pytest.approx(1000 * (700 * each_s - 1))
-    assert found.read_ms(2) == pytest.approx(EXACT.server_read_ms + found.extra_latency_ms())
+    assert found.draw_read_ms(2) == pytest.approx(EXACT.server_read_ms + found.extra_latency_ms())
     for at_s in range(3, 3 + round(700 * each_s)):
         found.simulate_second(at_s, [], [], 0.0)
     assert found.extra_latency_ms() == 0
@@ -124,7 +124,9 @@ def test_at_rest_the_first_instance_leads_and_renews_its_session() -> None:
     run(found, of, range(100))
     assert found.health_codes(100, of) == [ACTIVE_CODE, STANDBY_CODE]
     assert found.renewed_s >= 90
-    assert found.login_ms(100, of) == pytest.approx(EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05)
+    assert found.draw_login_ms(100, of) == pytest.approx(
+        EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05
+    )
 
 
 def test_a_false_positive_on_the_sessions_node_costs_the_lock_at_once_and_for_the_lock_delay() -> (
@@ -133,7 +135,7 @@ def test_a_false_positive_on_the_sessions_node_costs_the_lock_at_once_and_for_th
     found, of = vault(), servers()
     run(found, of, range(20), owner_failed_at=10)
     assert found.leader is None
-    assert found.login_ms(20, of) is None
+    assert found.draw_login_ms(20, of) is None
     run(found, of, range(20, round(10 + LOCK_DELAY_S) + 5))
     assert found.leader is not None
 

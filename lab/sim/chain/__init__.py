@@ -4,7 +4,4 @@ Logs pile up while Kafka is away, and shipping them starves the nodes (nodes.py,
 are lost and their pods replaced (platform.py), which churns the gossip pool (agents.py). That loads
 Consul's servers, on which Vault, the balancer and the deploys depend (services.py). Start reading
 at world.py, which connects these models.
-
-Docstrings give the shape of an array in brackets. (N,) has an entry for each node, (P,) for each
-row of `Pods`, and (K,) for each pod that has existed so far, by its number.
 """

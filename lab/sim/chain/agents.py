@@ -1,11 +1,12 @@
 """Connects the pods to the gossip pool, in which each pod has a Consul agent.
 
-In each second, the changes of pods become actions in the pool's script. An agent starts with its
-pod's containers, leaves the pool when the kubelet stops them, and ends with them. On a full node it
-is blocked again and again, while it waits for the CPU.
+In each second, the changes of pods become actions on the pool. An agent starts with its pod's
+containers, leaves the pool when the kubelet stops them, and ends with them. On a node at its CPU
+limit (a *full* node) it is *blocked* again and again, while it waits for the CPU.
 
-The pool's first members are the three servers, and the agent of pod k is member SERVER_COUNT + k.
-The first server is the *observer*: the pool is reported as it sees it, as the lab's probe does.
+Members have numbers, their *names*. The three servers come first, and the agent of pod k is member
+SERVER_COUNT + k. The first server is the *observer*, whose list is reported, as on containers. Of a
+*thinned* pool, only a sample is simulated, and extrapolation.py adds the rest.
 """
 
 import math
@@ -24,7 +25,7 @@ from lab.sim.chain.extrapolation import (
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import ClusterChange, Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
-from lab.sim.constants import Rules
+from lab.sim.constants import NO_PUSH_PULL_LIMIT, Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import MEMBER_NAMES_MAX, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT
@@ -32,8 +33,8 @@ from lab.sim.gossip.thinned import ThinnedPool, create_pool, thinning_factor
 
 SERVER_COUNT = 3
 OBSERVER = 0
-RULES = Rules(push_pulls_max=0)
-"""The cascade runs Consul 1.2.2, which does not limit concurrent push/pulls."""
+RULES = Rules(push_pulls_max=NO_PUSH_PULL_LIMIT)
+"""The cascade runs Consul 1.2.2, which serves any number of list exchanges at a time."""
 STATUS_NAMES = {ALIVE: "alive", DEAD: "failed", LEFT: "left"}
 
 POD_REPLACEMENT_S = 22.0
@@ -104,12 +105,12 @@ class PodAgents:
     ) -> list[MemberChange]:
         """Simulate the second that starts at `at_s`, and return what the observer saw in it."""
         at_ms = 1000 * at_s
-        life_cycle = script_rows(self._follow_pods(at_ms, changes))
+        life_cycle = script_rows(self._update_processes(at_ms, changes))
         stalls = self._block_agents_on_full_nodes(at_ms, platform)
         self.pool.add_actions(np.concatenate([life_cycle, stalls]))
         self.pool.run_until(at_s + 1)
 
-        member_changes = self._read_observer_log()
+        member_changes = self._apply_observer_log()
         if self.extrapolator is not None:
             process_states = self.process_states[: self.names_used]
             statuses = self.statuses[: self.names_used]
@@ -118,7 +119,7 @@ class PodAgents:
         return member_changes
 
     def packets_by_pod_row(self, platform: Platform) -> NDArray[np.float64]:
-        """Return the (P,) packets that each pod's agent sent and received in the last second."""
+        """Return the packets that each pod's agent sent and received in the last second."""
         members = SERVER_COUNT + platform.pods.number
         sent = self.pool.packets_sent_by(np.minimum(members, self.names - 1))
         # An agent receives as many packets as it sends, and one that is left out has none.
@@ -159,8 +160,8 @@ class PodAgents:
                 f"{self.agents_left_out:,} agents of replaced pods are missing in it."
             )
 
-    def _follow_pods(self, at_ms: int, changes: Iterable[ClusterChange]) -> list[ScriptAction]:
-        """Start and end the agents of the pods that have changed. Return the pool's actions."""
+    def _update_processes(self, at_ms: int, changes: Iterable[ClusterChange]) -> list[ScriptAction]:
+        """Update `process_states` for the changed pods, and return the matching actions."""
         actions = []
         for change in changes:
             if change.pod is None:
@@ -201,14 +202,14 @@ class PodAgents:
         self.blocked_until_ms[members] = actions[:, script.ARGUMENT]
         return actions
 
-    def _read_observer_log(self) -> list[MemberChange]:
+    def _apply_observer_log(self) -> list[MemberChange]:
         """Apply and return the changes that the observer has logged since the last call."""
         new_rows = self.pool.observer_log[self._log_rows_read :]
         self._log_rows_read += len(new_rows)
 
         member_changes = []
         for at_ms, _, member, status in new_rows.tolist():
-            # An agent represents others, but a server stands only for itself.
+            # In a thinned pool an agent represents others, but a server stands only for itself.
             if self.extrapolator is not None and member >= SERVER_COUNT:
                 process_state = int(self.process_states[member])
                 old_status = int(self.statuses[member])

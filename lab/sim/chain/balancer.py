@@ -26,7 +26,7 @@ class BalancerModel:
     """Holds the state of the balancer and of its template.
 
     Args:
-        backends: (K,) whether each pod is in the loaded configuration.
+        backends: whether each pod, by its number, is in the loaded configuration.
         in_sync_at_s: when the backends last matched the catalog.
         answered_at_s: when the template last got an answer from Consul.
         renders: the number of configurations so far.
@@ -39,7 +39,7 @@ class BalancerModel:
     renders: int = 1
     differences: int = 0
     _last_answer: NDArray[np.bool_] | None = None
-    _waiting_since_s: float | None = None
+    _waiting_since_s: float | None = None  # This is None while no change waits to be rendered.
     _last_change_s: float = 0.0
 
     def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
@@ -47,7 +47,7 @@ class BalancerModel:
         passing = servers.passing_instances(at_s)
         self.backends = _pad_for_new_pods(self.backends, len(passing))
 
-        read_ms = servers.read_ms(at_s)
+        read_ms = servers.draw_read_ms(at_s)
         is_answered = read_ms is not None and read_ms <= QUERY_TIMEOUT_MS
         if is_answered:
             self._receive_answer(at_s, passing)
@@ -61,7 +61,7 @@ class BalancerModel:
             self.in_sync_at_s = at_s
 
     def count_live_backends(self, is_answering: NDArray[np.bool_]) -> int:
-        """Return the number of backends among the (K,) pods that answer requests."""
+        """Return how many backends answer requests, given a mask like `backends`."""
         return int((self.backends & is_answering).sum())
 
     def _receive_answer(self, at_s: int, passing: NDArray[np.bool_]) -> None:
@@ -85,5 +85,4 @@ class BalancerModel:
 
 
 def _pad_for_new_pods(mask: NDArray[np.bool_], pods: int) -> NDArray[np.bool_]:
-    """Return the mask with False for each pod that was created after it."""
     return np.pad(mask, (0, pods - len(mask)))

@@ -1,8 +1,8 @@
 """Models Consul's three servers as one: the leader's reconcile loop, raft and the catalog.
 
-The leader copies each change that gossip reports into the catalog, with one raft write after the
-other. Up to 256 changes wait in a queue. Further ones are dropped, and a full pass every 60 s finds
-what was missed.
+Gossip tells the leader when a pod's Consul agent is alive, has failed or has left. The leader
+copies each such change into the catalog, with one raft write after the other. Up to 256 changes
+wait in a queue. Further ones are dropped, and a full pass every 60 s finds what was missed.
 
 All writes share raft: those of this loop, of the agents, of Vault and of the deploys. If raft can
 commit c writes a second and gets u, then
@@ -95,7 +95,7 @@ class ConsulServers:
         self.writes_per_s = 0.0
         self.write_backlog = 0.0
         self._join_writes = 0.0
-        self.leaderless_until_s = -1.0
+        self.leaderless_until_s = -np.inf
         self.leader_changes = 0
 
     def simulate_second(
@@ -123,22 +123,22 @@ class ConsulServers:
         backlog_ms = 1000 * self.write_backlog / self.costs.raft_writes_per_s
         return backlog_ms + self.queries.extra_latency_ms()
 
-    def write_ms(self, at_s: float) -> float | None:
-        """Draw the latency of a write to the leader. Return None if there is no leader."""
+    def draw_write_ms(self, at_s: float) -> float | None:
+        """Return the latency of a write to the leader, or None if there is no leader."""
         if self.is_leaderless(at_s):
             return None
         utilization = min(RAFT_UTILIZATION_MAX, self.writes_per_s / self.costs.raft_writes_per_s)
         median_ms = self.costs.write_ms / (1 - utilization)
         return self._draw_latency_ms(median_ms, self.costs.write_spread)
 
-    def read_ms(self, at_s: float) -> float | None:
-        """Draw the latency of a consistent read. Return None if there is no leader."""
+    def draw_read_ms(self, at_s: float) -> float | None:
+        """Return the latency of a consistent read, or None if there is no leader."""
         if self.is_leaderless(at_s):
             return None
         return self._draw_latency_ms(self.costs.server_read_ms, self.costs.server_read_spread)
 
     def passing_instances(self, at_s: float) -> NDArray[np.bool_]:
-        """Return (K,) whether each pod's service check passes, while no check of its node fails.
+        """Return for each known pod whether its service check passes, and no node check fails.
 
         An agent registers its service itself, so a new instance does not wait for the leader's
         loop (consul agent/local/state.go syncService, agent/health_endpoint.go filterNonPassing).
@@ -176,7 +176,6 @@ class ConsulServers:
                 self.passing_from_s[change.pod] = np.inf
 
     def _commit_writes(self, at_s: int, client_writes: float) -> None:
-        """Give this second's writes to raft, and depose the leader if the backlog is too long."""
         reconcile_writes = self._run_reconcile_loop(at_s)
         coordinates = int(self.gossip_alive[: self.known_pods].sum()) / COORDINATE_INTERVAL_S
         batch_writes = min(COORDINATE_BATCH_SIZE, coordinates) / COORDINATE_BATCH_SIZE
@@ -220,7 +219,7 @@ class ConsulServers:
         self.reconcile_queue.extend(missed)
 
     def _catalog_states(self, at_s: int) -> NDArray[np.int8]:
-        """Return the (K,) state of each pod as a blocking query sees it."""
+        """Return the state of each known pod as a blocking query sees it."""
         is_critical = self.catalog_critical[: self.known_pods]
         states = np.full(self.known_pods, NOT_SERVING, np.int8)
         states[self.passing_instances(at_s)] = SERVING

@@ -1,8 +1,8 @@
 """Models the lab's probe of deploys, which brings up a canary service every few seconds.
 
 A deploy logs in at Vault, registers the canary in Consul's catalog, and polls the balancer until
-the canary answers. That takes the wait of the balancer's template, plus the time for which the
-template has not reached Consul. A deploy fails if one of its steps finds no leader or is too slow.
+the canary answers. That takes as long as consul-template waits before it updates the balancer, plus
+the time since it last reached Consul. A deploy fails if a step finds no leader or is too slow.
 
 Sources: lab/probes/deploys.py (steps and times), manifests/core/balancer-config.yaml.
 """
@@ -43,11 +43,12 @@ class Deploys:
     def simulate_deploy(
         self, at_s: int, vault: VaultModel, servers: ConsulServers, balancer: BalancerModel
     ) -> DeployResult:
-        login_ms = vault.login_ms(at_s, servers)
+        """Run one deploy. Its registration may wake the servers' blocking queries."""
+        login_ms = vault.draw_login_ms(at_s, servers)
         if login_ms is None or login_ms > STEP_TIMEOUT_MS:
             return self._fail_at("token")
 
-        register_ms = servers.write_ms(at_s)
+        register_ms = servers.draw_write_ms(at_s)
         if register_ms is None or register_ms > STEP_TIMEOUT_MS:
             return self._fail_at("register")
         servers.queries.note_deploy()

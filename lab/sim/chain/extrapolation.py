@@ -1,9 +1,9 @@
 """Derives what the observer sees of the agents that a thinned gossip pool does not simulate.
 
-A thinned pool simulates one member of every k. When the observer marks such a member wrongly, or
-learns that it joined or left, the same happens to k - 1 others on average. Which ones is not known.
-So they are drawn at random, among the agents whose process is in the same state and which the
-observer lists with the same status. If there are too few of them, the rest follow later.
+A *thinned* pool simulates one member of every k. The *observer* is the Consul server whose member
+list is reported. When it marks a simulated member wrongly, or learns that it joined or left, the
+same happens to k - 1 others on average. These are drawn at random, among the agents with the same
+process state and the same status in its list. If there are too few, the rest follow later.
 
 Corrections work differently: other members are corrected until their share of wrong statuses is no
 larger than among the simulated ones. Shares are compared instead of numbers, because processes may
@@ -90,7 +90,7 @@ class StatusExtrapolator:
         is_wrong: NDArray[np.bool_],
         is_unsimulated: NDArray[np.bool_],
     ) -> list[int]:
-        """Return as many wrongly listed members as exceed the share among the simulated ones."""
+        """Draw wrongly listed members, until the share left wrong matches the simulated ones'."""
         is_candidate = is_wrong & is_unsimulated
         if not is_candidate.any():
             return []

@@ -22,7 +22,7 @@ from lab.sim.chain.sharing import EPSILON, Floats
 
 
 class KubeletLoop:
-    """Models the same loop on every node.
+    """Models the same loop on every node. An (N,) array has one entry per node.
 
     Attributes:
         period_s: the time from the end of the calls to their next start.
@@ -48,6 +48,7 @@ class KubeletLoop:
         self.wait_s -= waited_s
         available_s = 1.0 - waited_s
 
+        # Calls that need longer than that get the matching fraction of their work done.
         needed_s = self.work_left * call_s * (1.0 / share - 1.0)
         needs_longer = needed_s > available_s
         has_finished = (self.wait_s <= EPSILON) & ~needs_longer

@@ -1,8 +1,8 @@
-"""Models the latencies on app nodes: of users' requests, reads through agents, and the runtime.
+"""Models three latencies: of users' *pages*, of reads through Consul agents, and of the runtime.
 
-Each latency is log-normal, with one median and spread on a node at rest, and others on a full node.
-That distribution is assumed, not derived: a process on a throttled node waits many times, and none
-of these waits is known.
+Each latency is log-normal. Its median and spread are higher on a node that is *full*, or at its CPU
+limit. The distribution is assumed, not derived: a process on a throttled node waits many times, and
+none of these waits is known.
 """
 
 from dataclasses import dataclass, field
@@ -29,8 +29,8 @@ class Latencies:
     rng: np.random.Generator
     request_lines: list[str] = field(default_factory=list)
 
-    def agent_read_ms(self, platform: Platform) -> float | None:
-        """Draw the latency of a read through a random pod's agent. Return None if no pod runs."""
+    def draw_agent_read_ms(self, platform: Platform) -> float | None:
+        """Return the latency of a read through a random pod's agent, or None if no pod runs."""
         rows = platform.pods.rows_in_state(RUNNING)
         if not len(rows):
             return None
@@ -38,8 +38,8 @@ class Latencies:
             return self._draw_ms(self.costs.starved_read_ms, self.costs.starved_read_spread)
         return self._draw_ms(self.costs.read_ms, self.costs.read_spread)
 
-    def page_ms(self, platform: Platform) -> float | None:
-        """Draw the latency of a page from a random pod. Return None if no pod serves pages."""
+    def draw_page_ms(self, platform: Platform) -> float | None:
+        """Return the latency of a page from a random pod, or None if no pod serves pages."""
         rows = platform.page_pod_rows()
         if not len(rows):
             return None
@@ -47,8 +47,8 @@ class Latencies:
             return self._draw_ms(self.costs.starved_page_ms, self.costs.starved_page_spread)
         return self._draw_ms(self.costs.page_ms, self.costs.page_spread)
 
-    def cri_ms(self, platform: Platform, node: int) -> float:
-        """Draw the latency of a call to a node's runtime."""
+    def draw_cri_ms(self, platform: Platform, node: int) -> float:
+        """Return the latency of a call to a node's container runtime."""
         if platform.nodes.is_full[node]:
             return self._draw_ms(self.costs.starved_cri_ms, self.costs.starved_cri_spread)
         return self._draw_ms(self.costs.cri_ms, self.costs.cri_spread)
@@ -62,7 +62,7 @@ class Latencies:
             at_s: when the second starts.
             platform: has the pods.
             profile: the load profile, "steady" or "flood".
-            name: "page" for a user's request, or "log" for one of the synthetic log burst.
+            name: "page" for a user's request, or "log" for one that only writes log lines.
             count: the number of requests.
             has_route: is False if the balancer rejects them, because no backend answers.
         """
@@ -83,12 +83,13 @@ class Latencies:
 
         for start, took_ms in zip(line_starts, latencies_ms, strict=True):
             if not has_route:
-                outcome = "503,no backend"
+                status_and_error = "503,no backend"
             elif took_ms > REQUEST_TIMEOUT_MS:
-                outcome = "0,timed out"
+                status_and_error = "0,timed out"
             else:
-                outcome = "200,"
-            self.request_lines.append(f"{start},{min(took_ms, REQUEST_TIMEOUT_MS):.2f},{outcome}")
+                status_and_error = "200,"
+            waited_ms = min(took_ms, REQUEST_TIMEOUT_MS)
+            self.request_lines.append(f"{start},{waited_ms:.2f},{status_and_error}")
 
     def _node_of_random_pod(self, platform: Platform, rows: PodRows) -> int:
         row = rows[int(self.rng.integers(len(rows)))]

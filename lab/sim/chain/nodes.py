@@ -4,12 +4,12 @@ A node may use no more CPU than its *cap*. Three kinds of consumers compete for 
 
 * The *system* is the kubelet and the container runtime.
 * The *apps* are what the pods do apart from shipping logs. Each asks for less than a fair share.
-* *Greedy* containers take what they can get: loggers with a backlog, pods that start, and the
-  busy processes of a fault.
+* *Greedy* containers take what they can get: *loggers* (the sidecars that ship logs) with a
+  backlog, pods that start, and the busy processes of a fault.
 
-After an outage, the loggers are greedy until they have shipped their backlog. Meanwhile the system
-gets only the small share that its weight guarantees, and the kubelet slows down (kubelet.py). If it
-does not renew its lease within the grace period, the node is lost (platform.py).
+After an outage of Kafka, the loggers are greedy until they have shipped their backlog. Meanwhile
+the system gets only the small share that its cgroup weight guarantees, and the kubelet slows down
+(kubelet.py). If it does not renew its lease in time, the node becomes NotReady (platform.py).
 """
 
 from typing import NamedTuple
@@ -34,17 +34,17 @@ class KubeletReports(NamedTuple):
 
 
 class AppNodes:
-    """Holds (N,) arrays with one entry per node. A *share* is a part of what was asked for.
+    """Holds the state of all nodes, in arrays of the shape (N,), with one entry per node.
 
     Attributes:
-        names: the names that kind would give the nodes.
+        names: the names in the lab's kind cluster, whose first worker runs no apps.
         cap_cores: the cap, which is the same for all nodes.
         ready: whether the node controller considers the node Ready.
         lease: the loop that renews the lease.
         status: the loop that posts the status. Only a status makes a lost node Ready again.
         renewed_at_s: when the lease was last renewed.
         lost_at_s: when the node last became NotReady.
-        kubelet_share, runtime_share, app_share: the share of each in the last second, up to 1.
+        kubelet_share, runtime_share, app_share: the part of its demand that each got last second.
         overloaded_s: for how long the node has needed more CPU than its cap.
         load: the node's CPU use in the last second, divided by the cap.
     """

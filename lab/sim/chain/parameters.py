@@ -1,7 +1,10 @@
-"""Holds the parameters of the chain's models.
+"""Holds the parameters of the simulated cluster.
 
 `Timers` are settings of the lab's cluster. `Costs` say how much CPU or time things take, and are
 fitted to runs on containers (lab/sim/fit). Both are written into each simulated history.
+
+A node is *full* while it needs more CPU than its limit, the *cap*. An experiment's *shape* says how
+nodes are limited and share their CPU. A pod has an app, a *logger* and a Consul *agent*.
 """
 
 import math
@@ -14,14 +17,14 @@ WAKEUP_CPU_SHARE = 0.065
 """Kubelet and runtime get this share of a full node's cap beyond their weights, because the
 scheduler favours processes that wake up. It was measured in floods with a cap period of 0.1 s."""
 WAKEUP_CPU_SHARE_PINNED = 0.032
-"""This is the share on a pinned node. It was 0.015 with a period of 0.5 s and 0.008 with 1 s, so it
-falls with about the square root of the period."""
+"""This is the share on a node that is pinned to a core. It was 0.015 with a period of 0.5 s and
+0.008 with 1 s, so it falls with about the square root of the period."""
 SYSTEM_WEIGHT = 2
 """Kubelet and runtime each have a CPU weight of 1."""
 
 
 def system_share_factor(shape: Shape) -> float:
-    """Return what kubelet and runtime get of a full node, as a multiple of `Costs.system_share`."""
+    """Return what kubelet and runtime get of a full node, relative to the default shape."""
     wakeup_share = WAKEUP_CPU_SHARE_PINNED if shape.pinned else WAKEUP_CPU_SHARE
     wakeup_share *= math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
 
@@ -70,7 +73,7 @@ class Costs:
     Args:
         system_cores: the CPU of a node's runtime and kubelet at rest.
         pod_cores: the CPU of a pod at rest, without the log lines that it writes and ships.
-        starved_pod_cores: is higher, because work is often interrupted and calls are repeated.
+        starved_pod_cores: the same on a full node, where work is interrupted and calls repeated.
         line_written_s: the app's work to write a log line, which is too little to measure.
         line_shipped_s: the logger's work to ship it.
         logger_cores: the most that a logger can use: its limit, or else its only thread.

@@ -1,7 +1,10 @@
 """Turns an experiment into the plan of a simulated run: its timeline, traffic and faults.
 
 The plan is made before the run and never changes. In each second, the simulation asks it what the
-outside world does, for example whether the broker answers. Times are seconds since the run began.
+outside world does, for example whether Kafka's broker answers. Times are seconds since the start.
+
+A run has four phases: *steady* without faults, the broker's *outage*, the *flood* of logs after it,
+and *recovery*. During the flood, a synthetic *log burst* can make the pods write extra lines.
 """
 
 from typing import NamedTuple
@@ -25,7 +28,7 @@ LINES_PER_BURST_REQUEST = 200
 
 
 class Phase(NamedTuple):
-    """Says when one of the run's phases begins and ends."""
+    """Says when a phase begins and ends."""
 
     name: str
     begin_s: int
@@ -54,7 +57,8 @@ class RunPlan:
         nodes: the number of app nodes.
         requests_per_s: users' requests for pages, over all pods.
         burst_requests_per_s: the requests of the synthetic log burst, over all pods.
-        time_lapse: when the backlog of a longer outage is written, counted from `outage`.
+        time_lapse: if set, the pods write the logs of a long outage during a short one. Its times
+            count from `outage`.
 
     Raises:
         Refused: the simulator has no model of a fault.
@@ -133,13 +137,9 @@ class RunPlan:
         return True
 
     def stress_workers_by_node(self, at_s: float) -> list[int]:
-        """Return the number of busy processes on each node, or [] if no fault adds any."""
-        stresses = self._active_stresses(at_s)
-        if not stresses:
-            return []
-
+        """Return the number of busy processes that faults run on each node."""
         workers = [0] * self.nodes
-        for stress in stresses:
+        for stress in self._active_stresses(at_s):
             for node in range(min(stress.nodes, self.nodes)):
                 workers[node] += stress.workers
         return workers
@@ -150,7 +150,7 @@ class RunPlan:
         return max(counts, default=0)
 
     def pods_wanted(self, at_s: float) -> int:
-        """Return the Deployment's number of replicas. Churn begins with its lower number."""
+        """Return the Deployment's replicas. Churn lowers them in the first half of each period."""
         for fault, inject_s, _ in self._active_faults(at_s):
             if isinstance(fault, ChurnPods):
                 half_periods = (at_s - inject_s) // fault.half_period_s

@@ -1,11 +1,12 @@
 """Models the Kubernetes cluster: its pods with their logs, and the controllers that replace them.
 
 In each second, the pods write the log lines of their requests, and the nodes share out their CPU.
-That decides how many lines the loggers ship, and how far the runtimes and kubelets get. Then the
-controllers act. A node whose lease is older than the grace period becomes NotReady, its pods are
-evicted after their toleration, and the scheduler places replacements on the Ready nodes.
+That decides how many lines each pod's *logger* ships, and how far the runtimes and kubelets get.
+Then the controllers act. A node whose lease is older than the grace period becomes NotReady, its
+pods are evicted after their toleration, and the scheduler places replacements on the Ready nodes.
 
-All state is in arrays, so that a second with 41,000 pods on thousands of nodes takes milliseconds.
+All state is in arrays, so that a second with 41,000 pods takes milliseconds. An (N,) array has an
+entry for each node, and a (P,) array for each *row* of `Pods`, which holds one pod.
 """
 
 import heapq
@@ -47,7 +48,7 @@ class ClusterChange:
         new_state: "True" or "Unknown" for a node. A new pod is "created", "scheduled", "started"
             (its containers run) and "running". It ends with "evicting" or, in a rolling update,
             "terminating", then "stopping" (its containers got their signal) and "deleted".
-        pod: the pod's number.
+        pod: the pod's number; None for a node.
     """
 
     kind: str
@@ -62,7 +63,7 @@ class PlatformLoad:
 
     Args:
         pages: users' requests, over all pods.
-        burst_requests: the requests of the synthetic log burst.
+        burst_requests: the requests of the *log burst*, which only make pods write lines.
         broker_up: whether the broker takes log lines.
         stress_workers: the number of busy processes that a fault runs on each node.
         frozen_kubelets: the number of nodes, counted from the first, whose kubelet is frozen.
@@ -117,7 +118,7 @@ class Platform:
         self.evicts_pods = True
         self.routes_by_consul = False
 
-        # As in the lab, the cap is a multiple of what a node uses while it is calibrated.
+        # A node's CPU limit, its cap, is `cap_multiple` times its use just after the start.
         logging_cores = lines_per_s * (costs.line_written_s + costs.line_shipped_s)
         at_rest_cores = costs.system_cores + (costs.pod_cores * pods + logging_cores) / nodes
         cap_cores = cap_multiple * costs.calibration_excess * at_rest_cores
@@ -134,6 +135,7 @@ class Platform:
         self._pages_so_far = 0
         self._changes: list[ClusterChange] = []
 
+        # `serving_pod_rows` keeps its last result with the two inputs that it came from.
         self._cached_running = rows
         self._cached_ready = self.nodes.ready.copy()
         self._cached_serving = rows
@@ -165,7 +167,7 @@ class Platform:
 
         The result is cached, because it is needed three times a second.
         """
-        running = self.pods.rows_in_state(RUNNING)
+        running = self.pods.rows_in_state(RUNNING)  # This is the same object until a pod changes.
         ready = self.nodes.ready
         if running is not self._cached_running or not np.array_equal(ready, self._cached_ready):
             self._cached_running = running
@@ -181,7 +183,7 @@ class Platform:
         return self.serving_pod_rows()
 
     def write_backlog(self, lines: float) -> None:
-        """Spread a time-lapse's lines over the pods, at no cost, since the caps are lifted then."""
+        """Spread unshipped lines over the pods, at no CPU cost: the lab lifts the caps for this."""
         if not lines:
             return
         rows = self.page_pod_rows()
@@ -228,7 +230,7 @@ class Platform:
         runtime_demand = np.minimum(self.nodes.cap_cores, work_s)
         app_demand = self._app_demand(load, writers, new_lines)
 
-        # The greedy containers are the loggers, the pods that start, and the stress workers.
+        # Loggers, starting pods and stress workers are *greedy*: they share what the others leave.
         worker_nodes = np.repeat(np.arange(len(load.stress_workers)), load.stress_workers)
         greedy_nodes = np.concatenate([pods.node[writers], pods.node[starting], worker_nodes])
         logger_demand = self._logger_demand(load, writers, new_lines)
@@ -257,14 +259,12 @@ class Platform:
         return sum_per_node(nodes, cores, len(self.nodes.names))
 
     def _logger_demand(self, load: PlatformLoad, rows: PodRows, new_lines: Floats) -> Floats:
-        """Return the cores that each of these pods' loggers can use to ship its lines."""
         if not load.broker_up:
             return np.zeros(len(rows))
         waiting_lines = self.pods.backlog[rows] + new_lines
         return np.minimum(self.costs.logger_cores, waiting_lines * self.costs.line_shipped_s)
 
     def _write_and_ship_logs(self, rows: PodRows, new_lines: Floats, logger_cores: Floats) -> None:
-        """Add the written lines to each pod's backlog, and subtract those that its logger ships."""
         nodes = self.pods.node[rows]
         backlog = self.pods.backlog[rows]
         written = new_lines * self.nodes.app_share[nodes]
@@ -308,19 +308,17 @@ class Platform:
             self._terminate_pod(row)
 
     def _stop_evicted_pods(self, renewed_nodes: NDArray[np.int64]) -> None:
-        """Stop the evicted pods whose kubelet has reached the API, and so learned of that."""
+        """Stop the evicted pods on these nodes, whose kubelets have now learned of the eviction."""
         evicted = self.pods.rows_in_state(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed_nodes)]:
             self._terminate_pod(row)
 
     def _mark_ready(self, posted_nodes: NDArray[np.int64]) -> None:
-        """Make the lost nodes Ready again whose kubelet has posted a status."""
         for node in posted_nodes[~self.nodes.ready[posted_nodes]]:
             self.nodes.ready[node] = True
             self._changes.append(ClusterChange("node", self.nodes.names[node], "True"))
 
     def _mark_not_ready(self, at_s: float) -> None:
-        """Make the nodes NotReady whose lease is older than the grace period."""
         nodes = self.nodes
         is_silent = at_s - nodes.renewed_at_s > self.timers.grace_s
         for node in np.flatnonzero(nodes.ready & is_silent):
@@ -329,7 +327,6 @@ class Platform:
             self._changes.append(ClusterChange("node", nodes.names[node], "Unknown"))
 
     def _evict_pods(self, at_s: float) -> None:
-        """Evict and replace the pods of the nodes that have been lost for the whole toleration."""
         is_due = ~self.nodes.ready & (at_s - self.nodes.lost_at_s >= self.timers.toleration_s)
         if not is_due.any():
             return

@@ -22,11 +22,11 @@ PodRows = NDArray[np.int64]
 
 
 class Pods:
-    """Holds (P,) arrays with one row per pod.
+    """Holds arrays of equal length, in which each pod has the same index, its *row*.
 
     Attributes:
-        number: counts the pods in the order of their creation. Unlike a row, it is never reused.
-        state: may only be changed through `set_state`, because `rows_in_state` has a cache.
+        number: the pod's place in the order of creation. Unlike a row, it is never reused.
+        state: the pod's state. Change it only through `set_state`, which clears a cache.
         node: the index of the pod's node, or NO_NODE.
         runtime_work_s: the core seconds that the runtime still needs for the pod's current step.
         start_work_s: the core seconds that the pod itself still needs until it is ready.
@@ -73,6 +73,7 @@ class Pods:
             is_in_state = np.logical_or.reduce([self.state == state for state in states])
             rows = np.flatnonzero(is_in_state)
 
+            # Rows are in the order of age until one is reused.
             numbers = self.number[rows]
             is_sorted = (numbers[1:] > numbers[:-1]).all()
             if not is_sorted:
@@ -84,6 +85,5 @@ class Pods:
         return len(self.rows_in_state(*states))
 
     def _grow(self, rows: int) -> None:
-        """Append free rows to all arrays."""
         for name in ("number", "state", "node", "runtime_work_s", "start_work_s", "backlog"):
             setattr(self, name, np.pad(getattr(self, name), (0, rows)))

@@ -5,9 +5,9 @@ wait in one queue, of which the servers answer a fixed number per second. Every 
 behind them, for as long as the queue takes to drain. A query that already waits is not woken again,
 because it will get the newest state anyway.
 
-The rate of answers is limited by the spare CPU of the core node, and by that of the leader if
-`shape.consul_cap_multiple` caps it. Both caps are multiples of the steady use, so the rate is
-assumed to be the same on all machines.
+The rate of answers depends on the CPU that is left below two limits (*caps*): that of the *core
+node*, on which the servers run, and optionally that of the leader (`shape.consul_cap_multiple`).
+Both are set relative to the steady use, so the rate is assumed to be the same on all machines.
 
 Sources: Consul's API, "Blocking Queries"; loadtests/watchers.py. The costs were measured in a run
 of `cascade` on two shared cores of an AMD EPYC.
@@ -24,8 +24,8 @@ from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.workloads import SERVING, WorkloadServices
 
 WORKLOAD_ANSWER_S = 1.3e-3
-"""An answer for a workload's service takes this much CPU of all three servers together. It was
-measured when one pod left."""
+"""If each pod has its own service, an answer takes this much CPU of all three servers together. It
+was measured when one pod left."""
 LEADER_SHARE = 1 / 3
 """The leader was measured to do this share of that work. It is assumed for a shared service too."""
 CORE_NODE_CORES = 0.25
@@ -33,7 +33,7 @@ SERVER_CORES = 0.036
 LEADER_CORES = 0.051
 """These are the measured steady uses of the core node, of an average server, and of the leader."""
 CORE_MULTIPLE = 2.5
-"""The sizing raises the core node's cap to this multiple of its use (lab/sizing/caps.py)."""
+"""The lab raises the core node's cap to this many times its steady use (lab/sizing/caps.py)."""
 SPARE_CORES_MIN = 0.01
 """At least this much CPU is left for answers. With a cap below its idle use, a real server never
 gets steady, but the simulated one is only slow."""
@@ -57,21 +57,21 @@ class QueryQueue(ABC):
 
     @abstractmethod
     def simulate_second(self, states: NDArray[np.int8]) -> None:
-        """Wake and answer queries for one second, given the pods' (K,) states in the catalog."""
+        """Wake and answer queries for one second, given each pod's state in the catalog."""
 
     @abstractmethod
     def note_deploy(self) -> None:
-        """Record that a deploy has registered its canary."""
+        """Record that a deploy has registered its canary service (deploys.py)."""
 
     def extra_latency_ms(self) -> float:
         """Return how long a request waits behind the queries."""
         return 1000 * self.waiting / self.answers_per_s
 
     def drained_ms(self, requests: int) -> float:
-        """Return how much less consecutive requests wait in total than `extra_latency_ms` each.
+        """Return the time that a series of requests saves because the queue drains meanwhile.
 
-        While one request waits, `load` times as many queries are woken as are answered, and the
-        next request waits only for those.
+        The first waits for `extra_latency_ms`. During that wait the queue refills only by the
+        factor `load`, so each further request waits `load` times as long as the one before.
         """
         full_waits = sum(self.load**earlier for earlier in range(requests))
         return self.extra_latency_ms() * (requests - full_waits)
@@ -110,7 +110,7 @@ class SharedQueries(QueryQueue):
 
 
 class WorkloadQueries(QueryQueue):
-    """Models queries that are spread evenly over the services of workloads.py."""
+    """Models queries that are spread evenly over one service per pod (workloads.py)."""
 
     def __init__(
         self, per_service: float, services: WorkloadServices, answers_per_s: float

@@ -17,7 +17,7 @@ from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import NO_NODE
 
 EFFECT_DELAY_S = 1.0
-"""A fault has a visible effect this long after its injection. In the model every fault has one."""
+"""In the model, every fault has an effect, which is confirmed (*witnessed*) after this long."""
 INITIAL_STATE_AT_S = 0.5
 """The first nodes and pods are listed between the opening event and the steady phase."""
 ROUNDING_LINES_MAX = 2
@@ -156,7 +156,7 @@ def _record_opening(
 
 
 def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
-    """Record when Locust starts, and when it switches to the synthetic log burst and back."""
+    """Record when the load generator starts, and when it switches to a flood of logs and back."""
     events.add(plan.steady, "locust", change="start", profile="steady")
     if not plan.is_flooding(plan.flood):
         return
@@ -187,7 +187,7 @@ def _record_fault(events: EventCollector, planned: PlannedFault) -> None:
 
 
 def _count_log_lines(platform: Platform) -> dict[str, int]:
-    """Return whole numbers of log lines that add up exactly."""
+    """Round the model's fractional counts of log lines so that they add up exactly."""
     lines = platform.lines
     pods = platform.pods
     written = round(lines.written)

@@ -31,7 +31,8 @@ class RollingUpdater:
     replicas: int
     resumes_at_s: float = 0.0
 
-    def next_scaling(self, at_s: int, pods: Pods, pause_s: float) -> Scaling:
+    def simulate_second(self, at_s: int, pods: Pods, pause_s: float) -> Scaling:
+        """Return this second's scaling. If it ends a pod, a pause of `pause_s` begins."""
         if at_s < self.resumes_at_s:
             return Scaling(self.replicas)
 

@@ -21,13 +21,13 @@ from lab.sim.chain.vault import ACTIVE_CODE, INSTANCE_NAMES, SEALED_CODE
 SAMPLED_NODES_MAX = 12
 """This many nodes are sampled: all at the lab's size, while thousands would bloat the history."""
 SAMPLED_NODES_MAX_THINNED = 5
-"""With a thinned pool there are fewer, because their series are two thirds of a long history."""
+"""Runs too large to simulate every agent sample fewer, since nodes make two thirds of a history."""
 SLOW_PROBES_EVERY_S = 2
 """The nodes' CPU, Vault's health and the balancer's configuration are sampled this often."""
 BROKER_LATENCY_MS = 2.4
 BROKER_LATENCY_SPREAD = 0.6
 """A request for the broker's metadata had this median and log-normal spread in a baseline run on
-containers. No link depends on it."""
+containers. No verdict on a step of the cascade depends on it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +102,7 @@ class Sampler:
         for node, lines in enumerate(backlog_lines[:sampled_max]):
             self._sample_node(at_s, node, float(lines) * line_bytes)
 
-        # Link 1 compares the backlog of all nodes with what all of them ship.
+        # A checker compares the backlog of all nodes with what all ship, so none may be missing.
         if len(backlog_lines) > sampled_max:
             other_bytes = float(backlog_lines[sampled_max:].sum()) * line_bytes
             self.events.add_sample(at_s, "log_backlog_bytes", "other-nodes", other_bytes)
@@ -120,11 +120,11 @@ class Sampler:
             add(at_s, "node_throttled_ratio", name, nodes.throttled_ratios(platform.costs)[node])
             add(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
         if at_s % platform.timers.cri_every_s == 0:
-            cri_ms = self.latencies.cri_ms(platform, node)
+            cri_ms = self.latencies.draw_cri_ms(platform, node)
             add(at_s, "cri_latency_ms", name, _if_in_time(cri_ms, platform.timers.cri_timeout_ms))
 
     def _sample_agent_read(self, at_s: float) -> None:
-        agent_ms = self.latencies.agent_read_ms(self.platform)
+        agent_ms = self.latencies.draw_agent_read_ms(self.platform)
         if agent_ms is None:
             self.events.add_sample(at_s, "agent_read_ms", "agents", None, "connection refused")
             return
@@ -135,8 +135,8 @@ class Sampler:
     def _sample_consul(self, at_s: int) -> None:
         servers = self.services.servers
         add = self.events.add_sample
-        add(at_s, "consul_read_ms", "servers", _if_in_time(servers.read_ms(at_s)))
-        add(at_s, "consul_write_ms", "servers", _if_in_time(servers.write_ms(at_s)))
+        add(at_s, "consul_read_ms", "servers", _if_in_time(servers.draw_read_ms(at_s)))
+        add(at_s, "consul_write_ms", "servers", _if_in_time(servers.draw_write_ms(at_s)))
         if at_s % SLOW_PROBES_EVERY_S == 0:
             add(at_s, "leader_changes", "servers", servers.leader_changes)
 
@@ -155,9 +155,9 @@ class Sampler:
                     self.events.add_sample(at_s, series, instance, value)
 
     def _sample_login(self, at_s: int) -> None:
-        """Log in at Vault's instances in turn."""
-        instance = INSTANCE_NAMES[at_s // LOGIN_EVERY_S % len(INSTANCE_NAMES)]
-        login_ms = self.services.vault.login_ms(at_s, self.services.servers)
+        login_number = at_s // LOGIN_EVERY_S
+        instance = INSTANCE_NAMES[login_number % len(INSTANCE_NAMES)]
+        login_ms = self.services.vault.draw_login_ms(at_s, self.services.servers)
         self.events.add_sample(at_s, "vault_login_ms", instance, login_ms)
 
     def _sample_balancer_config(self, at_s: int, live_backends: int) -> None:
@@ -172,7 +172,7 @@ class Sampler:
         add(at_s, "lb_rerenders", "balancer", balancer.renders)
 
     def _sample_balancer_answer(self, at_s: int, live_backends: int) -> None:
-        page_ms = self.latencies.page_ms(self.platform) if live_backends else None
+        page_ms = self.latencies.draw_page_ms(self.platform) if live_backends else None
         self.events.add_sample(at_s, "lb_answer_ms", "balancer", _if_in_time(page_ms))
 
     def _sample_deploy(self, at_s: int) -> None:
@@ -186,7 +186,6 @@ class Sampler:
 
 
 def _if_in_time(took_ms: float | None, timeout_ms: float = REQUEST_TIMEOUT_MS) -> float | None:
-    """Return the latency, or None if the probe would have got no answer before its time-out."""
     if took_ms is None or took_ms > timeout_ms:
         return None
     return took_ms

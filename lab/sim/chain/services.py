@@ -21,15 +21,14 @@ LOGIN_EVERY_S = 3
 PROBE_WRITES_PER_S = 1.0 + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_INTERVAL_S
 """The lab's probes write to Consul once a second (lab/probes/consul.py), log in, and deploy."""
 VAULT_SESSION_OWNER = -2
-"""Vault's session belongs to the second server, because the first one is the observer. See
-`MemberChange` for the servers' numbers."""
+"""In a `MemberChange`, Consul's servers are the "pods" -3 to -1. Vault's session belongs to the
+second, because the changes are those that the first sees, and it never sees itself fail."""
 
 
 class Services:
-    """Holds Consul's servers, Vault, the balancer and the deploys."""
+    """Advances Consul's servers and their clients together."""
 
     def __init__(self, servers: ConsulServers) -> None:
-        """Start with the first Vault instance as the leader, and with a current balancer."""
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.rng)
         self.balancer = BalancerModel(servers.passing_instances(0.0))
@@ -44,7 +43,7 @@ class Services:
     ) -> None:
         """Simulate one second of the servers, and then of their clients."""
         gossip_changes = [(change.pod, change.state) for change in member_changes]
-        client_writes = PROBE_WRITES_PER_S + self._vault_writes
+        client_writes = PROBE_WRITES_PER_S + self._vault_writes  # Vault made these a second ago.
         self.servers.simulate_second(at_s, gossip_changes, cluster_changes, client_writes)
 
         has_failed = (VAULT_SESSION_OWNER, "failed") in gossip_changes
@@ -59,6 +58,7 @@ class Services:
             rows = platform.pods.rows_in_state(RUNNING, EVICTED)
         numbers = platform.pods.number[rows]
 
+        # The balancer's mask is indexed by pod number, and ends with the last pod it has heard of.
         known_pods = len(self.balancer.backends)
         is_answering = np.zeros(known_pods, bool)
         is_answering[numbers[numbers < known_pods]] = True

@@ -16,12 +16,12 @@ SHARING_ROUNDS_MAX = 8
 
 
 def sum_per_node(nodes: NDArray[np.int64], amounts: Floats, node_count: int) -> Floats:
-    """Return the (N,) sums of the amounts, each of which belongs to the node beside it."""
+    """Return each node's sum of the amounts, where `amounts[i]` belongs to node `nodes[i]`."""
     return np.asarray(np.bincount(nodes, amounts, node_count), np.float64)
 
 
 def share_fairly(available: Floats, nodes: NDArray[np.int64], demands: Floats) -> Floats:
-    """Return what each consumer gets of the (N,) CPU that is available on its node.
+    """Return the CPU that each consumer gets. `available` has one entry per node.
 
     The method is water filling. Each round divides what is left of a node evenly among its
     consumers that want more, and none takes more than it wants. So of 1 core, the demands 0.1, 1

@@ -72,10 +72,8 @@ class VaultModel:
             self.leader = None
             self.lock_free_from_s = at_s + LOCK_DELAY_S
         elif at_s - self.renewed_s >= RENEW_EVERY_S:
-            write_ms = servers.write_ms(at_s)
-            if write_ms is not None and write_ms <= RENEW_TIMEOUT_MS:
-                self.renewed_s = at_s
-                return 1
+            has_renewed = self._try_renewal(at_s, servers)
+            return 1 if has_renewed else 0
         return 0
 
     def health_codes(self, at_s: float, servers: ConsulServers) -> list[int | None]:
@@ -92,22 +90,29 @@ class VaultModel:
                 codes.append(STANDBY_CODE)
         return codes
 
-    def login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
-        """Draw the latency of a login, whose writes follow each other. Return None if it fails."""
+    def draw_login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
+        """Return the latency of a login, whose writes follow each other, or None if it fails."""
         writes_ms = []
         for _ in range(LOGIN_WRITES):
-            write_ms = servers.write_ms(at_s)
+            write_ms = servers.draw_write_ms(at_s)
             if write_ms is None:
                 return None
             writes_ms.append(write_ms)
         if self.leader is None:
             return None
 
+        # Each write was drawn behind Consul's whole queue of queries, which in fact drains.
         took_ms = self.costs.login_ms + sum(writes_ms) - servers.queries.drained_ms(LOGIN_WRITES)
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
+    def _try_renewal(self, at_s: int, servers: ConsulServers) -> bool:
+        write_ms = servers.draw_write_ms(at_s)
+        if write_ms is None or write_ms > RENEW_TIMEOUT_MS:
+            return False
+        self.renewed_s = at_s
+        return True
+
     def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
-        """Give the lock, if it is free, to a random instance that is not sealed."""
         if at_s < self.lock_free_from_s or servers.is_leaderless(at_s):
             return
 
@@ -118,7 +123,7 @@ class VaultModel:
 
     def _restore_leases(self, at_s: int, servers: ConsulServers, successor: int) -> None:
         """Let the successor work for a second, after which it may lead or have sealed itself."""
-        write_ms = servers.write_ms(at_s)
+        write_ms = servers.draw_write_ms(at_s)
         if write_ms is None or write_ms > LOGIN_TIMEOUT_MS:
             self.sealed.add(successor)
             self.successor = None

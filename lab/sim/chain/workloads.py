@@ -1,4 +1,4 @@
-"""Models the services of `workload.services: per-pod`, and whose blocking queries a change wakes.
+"""Models one Consul service per pod, and works out whose blocking queries a change wakes.
 
 There are as many service names as replicas, and each name has a lock. A pod without a name takes a
 free one, and registers an instance of that service. It loses the lock when gossip lists its agent
@@ -6,9 +6,9 @@ as failed or left (images/workload/registration.py). The instance of a failed ag
 catalog as critical, and that of an agent that left is deleted.
 
 A query waits for a change of its own service. But if the service has no instance, Consul 1.2 waits
-on the nearest branch of its index of names, and answers with the index of the whole catalog. Such a
-query is woken whenever an instance on that branch is added or deleted. The deploys' canary is on
-that branch, and all workloads are assumed to be, which holds for up to 26 of them.
+on the nearest *branch* of its radix tree of names. Such a query is woken whenever any instance on
+that branch is added or deleted. The canary service of the lab's test deploys is on that branch, and
+all the pods' services are assumed to be, which holds for up to 26 of them.
 
 Sources: consul agent/consul/state/catalog.go (CheckServiceNodes, maxIndexForService) and issue
 4810; go-immutable-radix SeekPrefixWatch.
@@ -50,7 +50,7 @@ class WorkloadServices:
         self._has_branch_changed = True
 
     def simulate_second(self, states: NDArray[np.int8]) -> NDArray[np.int64]:
-        """Apply the pods' (K,) states, and return the services whose queries are woken."""
+        """Apply each pod's state, by its number. Return the services whose queries are woken."""
         known = len(self._last_states)
         changed_pods = np.flatnonzero(states[:known] != self._last_states)
         new_pods = known + np.flatnonzero(states[known:] != NOT_SERVING)
@@ -62,7 +62,9 @@ class WorkloadServices:
             pod, _ = self._nameless_pods.popitem()
             name, _ = self._free_names.popitem()
             self._register(pod, name)
+        return self._pop_woken_services()
 
+    def _pop_woken_services(self) -> NDArray[np.int64]:
         woken = np.array(self._changed_names, np.int64)
         if self._has_branch_changed:
             woken = np.concatenate([woken, np.flatnonzero(self.instances == 0)])

@@ -1,8 +1,8 @@
 """Simulates an experiment, and returns a history like that of a run on containers.
 
-Each second runs the models in the order of cause and effect: the plan says what happens outside,
-the platform reacts, the gossip pool follows the pods, and Consul and its clients follow both. The
-samples are taken at the end of the second.
+Each second runs the models in the order of cause and effect. The *plan* says which traffic and
+faults come from outside, and the *platform* (Kubernetes) reacts. The pods' Consul agents gossip
+about that, and Consul's servers and their clients follow. Samples are taken at the second's end.
 
 All models draw from one random generator, which starts from the experiment's seed. So an experiment
 always gives the same history, as long as the order of the draws stays the same.
@@ -91,7 +91,7 @@ class Simulation:
     def simulate_second(self, at_s: int) -> None:
         """Simulate the second that starts at `at_s`, and take the samples at its end."""
         self._advance_time_lapse(at_s)
-        load = self._load_on_platform(at_s)
+        load = self._next_load(at_s)
         cluster_changes = self.platform.simulate_second(float(at_s), load)
         for cluster_change in cluster_changes:
             self._record_cluster_change(at_s, cluster_change)
@@ -119,11 +119,12 @@ class Simulation:
         return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self.latencies.request_lines])
 
     def _advance_time_lapse(self, at_s: int) -> None:
-        """Write this second's part of the backlog, and record the steps as containers would."""
+        """Advance the *time-lapse*, which writes the logs of a long outage during a short one."""
         lapse = self.plan.time_lapse
         if lapse is None:
             return
 
+        # The time-lapse counts its times from the start of the outage.
         outage_s = self.plan.outage
         if at_s - outage_s == math.floor(lapse.begin_s):
             self._lines_before_time_lapse = self.platform.lines.written
@@ -135,13 +136,14 @@ class Simulation:
 
         self.platform.write_backlog(self.plan.time_lapse_lines(at_s))
 
-    def _load_on_platform(self, at_s: int) -> PlatformLoad:
+    def _next_load(self, at_s: int) -> PlatformLoad:
+        """Advance a rolling update, if one is active, and return what acts on the platform."""
         plan = self.plan
         update = plan.rolling_update(at_s)
         if update is None:
             scaling = Scaling(plan.pods_wanted(at_s))
         else:
-            scaling = self.updater.next_scaling(at_s, self.platform.pods, update.pause_s)
+            scaling = self.updater.simulate_second(at_s, self.platform.pods, update.pause_s)
 
         return PlatformLoad(
             pages=plan.page_requests(at_s),
@@ -171,12 +173,11 @@ class Simulation:
 
         record = self.latencies.record_requests
         record(at_s, platform, profile, "page", load.pages, has_route=has_route)
-        # The log burst goes to a NodePort, so it does not depend on the balancer.
+        # The requests that only write logs go to a NodePort, not through the balancer.
         record(at_s, platform, profile, "log", load.burst_requests, has_route=True)
 
 
 def _costs_for_experiment(experiment: Experiment, costs: Costs) -> Costs:
-    """Return the costs with the two values that depend on the experiment's settings."""
     system_share = min(1.0, costs.system_share * system_share_factor(experiment.shape))
     lines_per_request = experiment.workload.lines_per_request
     return replace(costs, system_share=system_share, lines_per_request=lines_per_request)
@@ -203,7 +204,6 @@ def _create_platform(
 
 
 def _fidelity_notes(fitted_runs: int) -> list[str]:
-    """Return the sentences with which every simulated history says what it is worth."""
     if fitted_runs:
         origin_of_costs = (
             f"Costs and latencies are fitted to {fitted_runs} runs on containers, "

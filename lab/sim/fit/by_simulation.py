@@ -1,6 +1,7 @@
 """Fits the costs that have no equation, by simulating the runs' experiment until the results match.
 
-Real and simulated runs are compared by five measures. Each depends mostly on one cost:
+A *cost* is a field of the simulator's `Costs`. Runs on containers and simulated runs are compared
+by five *measures*. Each depends mostly on one cost:
 
 * `create_s`: the share of the time since the evictions in which the replacements were pending.
 * `stop_s`: the share of it that passed until the evicted pods' agents left.
@@ -30,13 +31,13 @@ from lab.sim.fit.windows import Floats
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
 LOGARITHM_OFFSET = 0.01
-"""This is added to a measure before its logarithm is taken, so that smaller values count as 0."""
+"""This is added to a measure before its logarithm is taken, since a measure can be 0."""
 RUN_TO_RUN_SCATTER = 0.5
 """A measure has this relative scatter between two runs of one experiment on containers."""
 DEFAULT_SCATTER = math.log(10)
 """The logarithm of a default is this uncertain."""
 DERIVATIVE_STEP = 0.35
-"""This step in the logarithms changes more than chance does between two simulations."""
+"""Derivatives use this step in a cost's logarithm, so that its effect exceeds random noise."""
 SOLVER_STEPS_MAX = 6
 """Each step of the solver costs six simulations per seed."""
 
@@ -81,7 +82,7 @@ def fit_dynamics(
     seeds: Sequence[int],
     say: Callable[[str], None],
 ) -> dict[str, Estimate]:
-    """Fit those of the `FITTED_COSTS` that are not known yet. Runs without evictions show none.
+    """Fit those of the `FITTED_COSTS` that are not known yet, or none if no pod was evicted.
 
     Args:
         real: the runs on containers.
@@ -118,8 +119,14 @@ def fit_dynamics(
     # SciPy takes the step of the derivative as a share of each value.
     steps = DERIVATIVE_STEP / np.maximum(np.abs(default_logs), 1e-3)
     solution = least_squares(residuals, default_logs, diff_step=steps, max_nfev=SOLVER_STEPS_MAX)
-    covariance = np.linalg.inv(solution.jac.T @ solution.jac)
-    values = np.exp(solution.x).tolist()
+    return _estimates_from_solution(names, solution.x, solution.jac, len(real))
+
+
+def _estimates_from_solution(
+    names: Sequence[str], logs: Floats, jacobian: Floats, run_count: int
+) -> dict[str, Estimate]:
+    values = np.exp(logs).tolist()
+    covariance = np.linalg.inv(jacobian.T @ jacobian)
     log_errors = np.sqrt(np.diag(covariance)).tolist()
 
     estimates = {}
@@ -127,7 +134,7 @@ def fit_dynamics(
         factor = math.exp(Z_95 * log_error)
         # The runs count as evidence if they have at least halved the default's uncertainty.
         is_seen = log_error < DEFAULT_SCATTER / 2
-        estimates[name] = Estimate(value, value / factor, value * factor, is_seen, len(real))
+        estimates[name] = Estimate(value, value / factor, value * factor, is_seen, run_count)
     return estimates
 
 

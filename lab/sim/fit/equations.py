@@ -1,8 +1,10 @@
 """Fits the costs that follow directly from the observations of runs.
 
+A *cost* is a field of the simulator's `Costs`. observed.py divides each run on containers into
+*windows* of a few seconds, in which a node is *full* (at its CPU limit, the *cap*) or *calm*.
+
 For most costs, an equation of the model is solved once for each window, pod or answer. The estimate
-is the median of these values over all runs. Only the kubelet's share of the CPU needs a solver,
-since it shows in nothing but the distribution of the times between lease renewals.
+is the median of these values over all runs. Only the kubelet's share of the CPU needs a solver.
 """
 
 import math
@@ -25,6 +27,8 @@ CALL_SPREAD_MAX = 2.5
 """If most calls time out, the renewals cannot tell a larger spread from a larger median."""
 RENEWAL_QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
 """These quantiles cover the middle and the tail. A run has too few renewals for higher ones."""
+SINGLE_RUN_MARGIN = 0.1
+"""One ratio has no scatter, so its margin is assumed. Margins are reported, but never simulated."""
 
 Z_95 = 1.96
 """A 95 % interval reaches this many standard errors to each side."""
@@ -126,7 +130,7 @@ def _throttle_powers(run: RunObservations) -> Floats:
 
 
 def _runtime_work_s(run: RunObservations, cost: str, pod_cores: float) -> Floats:
-    """Solve for each pod's step: work = duration x the CPU that the rest of a full node leaves."""
+    """Solve for each pod: the runtime's work = the step's duration x the node's spare CPU."""
     if not run.is_calm.any():
         return np.zeros(0)
 
@@ -149,7 +153,7 @@ def _fit_latency(latency: str, runs: Sequence[RunObservations]) -> dict[str, Est
 def _fit_calibration_excess(
     runs: Sequence[RunObservations], pod_cores: float
 ) -> dict[str, Estimate]:
-    """Fit the ratio of a node's CPU use during its calibration to the model's use at rest."""
+    """Fit the ratio of the CPU use from which a node's cap was set to the model's use at rest."""
     ratios = []
     for run in runs:
         if run.is_calm.any():
@@ -161,7 +165,7 @@ def _fit_calibration_excess(
         return {}
 
     mean = float(np.mean(ratios))
-    margin = float(np.ptp(ratios)) if len(ratios) > 1 else 0.1
+    margin = float(np.ptp(ratios)) if len(ratios) > 1 else SINGLE_RUN_MARGIN
     estimate = Estimate(mean, mean - margin, mean + margin, seen=True, n=len(ratios))
     return {"calibration_excess": estimate}
 
@@ -169,16 +173,36 @@ def _fit_calibration_excess(
 def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     """Fit `system_share` and `call_spread` to the times between the renewals of starved kubelets.
 
-    In the model (lab/sim/chain/kubelet.py), that time is the loop's period plus log-normal calls,
-    until one is in time. The solver finds the calls' median and spread at which the quantiles
-    match those observed. That median is `lease_call_s` x (1 / s - 1), where s is the share of its
-    need that the kubelet gets. Only the product shows, so `lease_call_s` keeps its default.
+    The less CPU a kubelet gets, the longer its calls take, and the further apart its renewals are.
     """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
-
     gaps_s = np.concatenate([run.renewal_gaps_s for run in runs])
     if len(gaps_s) < OBSERVATIONS_MIN:
         return {}
+    median_s, spread = _solve_for_call_time(gaps_s)
+
+    # In the model (chain/kubelet.py), median_s = lease_call_s x (needed CPU / granted CPU - 1).
+    # The gaps cannot tell these two factors apart, so `lease_call_s` keeps its default.
+    needed_over_granted = 1 + median_s / DEFAULT_COSTS.lease_call_s
+    cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
+    needed_share = DEFAULT_COSTS.system_cores / cap_cores
+    share = needed_share / needed_over_granted
+
+    # Both costs get the relative uncertainty of the gaps' median.
+    count = len(gaps_s)
+    scatter = float(np.std(np.log(gaps_s)))
+    factor = math.exp(Z_95 * MEDIAN_ERROR_FACTOR * scatter / math.sqrt(count))
+    return {
+        "system_share": Estimate(share, share / factor, share * factor, seen=True, n=count),
+        "call_spread": Estimate(spread, spread / factor, spread * factor, seen=True, n=count),
+    }
+
+
+def _solve_for_call_time(gaps_s: Floats) -> tuple[float, float]:
+    """Return the median and the spread of the log-normal calls that best explain these gaps.
+
+    A gap is the kubelet's period plus the time until one of its calls succeeds.
+    """
+    from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
 
     timers = Timers()
     observed_logs: Floats = np.log(np.quantile(gaps_s, RENEWAL_QUANTILES))
@@ -192,27 +216,16 @@ def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     upper_bounds = [np.inf, math.log(CALL_SPREAD_MAX)]
     solution = least_squares(residuals, start, bounds=(-np.inf, upper_bounds))
     median_s, spread = map(float, np.exp(solution.x))
-
-    # The kubelet's share is s = `system_share` x cap / `system_cores`.
-    cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
-    share = DEFAULT_COSTS.system_cores / cap_cores / (1 + median_s / DEFAULT_COSTS.lease_call_s)
-
-    count = len(gaps_s)
-    scatter = float(np.std(np.log(gaps_s)))
-    factor = math.exp(Z_95 * MEDIAN_ERROR_FACTOR * scatter / math.sqrt(count))
-    return {
-        "system_share": Estimate(share, share / factor, share * factor, seen=True, n=count),
-        "call_spread": Estimate(spread, spread / factor, spread * factor, seen=True, n=count),
-    }
+    return median_s, spread
 
 
 def _weighted_cap_cores(run: RunObservations) -> float:
-    """Return the cores of which kubelet and runtime get `system_share`, given the run's shape."""
+    """Return the cap, scaled so that kubelet and runtime get `system_share` of it in this run."""
     return run.cap_cores * system_share_factor(run.shape)
 
 
 def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """Return the `RENEWAL_QUANTILES` of the time T until a log-normal call is in time.
+    """Return the `RENEWAL_QUANTILES` of the time T until a log-normal call beats its time-out.
 
     A call that reaches `timeout_s` is repeated. If that happens with the probability q, then
     P(T > n x timeout_s + r) = q ** n x P(call > r), for any r below the time-out.

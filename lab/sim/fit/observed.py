@@ -1,8 +1,9 @@
 """Reads what a run on containers shows of the simulator's costs.
 
-Most costs differ between a node that is *full*, because it keeps running into its CPU cap, and one
-that is *calm*. So the run is divided into windows (windows.py), and each node counts as full, calm
-or neither in each of them. CPU use, lease renewals and latencies are then sorted by these states.
+A *cost* is a field of `Costs`, such as the CPU with which a pod's *logger* ships a log line. Most
+differ between a node that is *full*, because it keeps running into its CPU limit (the *cap*), and
+one that is *calm*. So the run is divided into windows (windows.py), in each of which a node counts
+as full, calm or neither. CPU use, lease renewals and latencies are then sorted by these states.
 """
 
 from collections.abc import Mapping
@@ -54,7 +55,7 @@ class RunObservations:
     Args:
         shape: how the nodes shared their CPU.
         cap_cores: the CPU cap of a node.
-        calibrated_cores: a node's use while its cap was measured; NaN if the history lacks it.
+        calibrated_cores: the CPU use from which the cap was set; NaN if the history lacks it.
         shipped_per_s: (W,) the log lines that reached the broker.
         cores, logger_cores: (W, N) the CPU use of each node, and of its loggers alone.
         throttled_ratio: (W, N) the share of scheduler periods in which the node was throttled.
@@ -81,7 +82,7 @@ class RunObservations:
 
 
 def read_observations(folder: Path) -> RunObservations:
-    """Read the observations from a run's folder.
+    """Read the observations from a run's folder, leaving out the time before its caps were set.
 
     Raises:
         Refused: the folder has no run on capped containers with a complete steady phase.
@@ -145,7 +146,7 @@ def _calibrated_cores(history: History) -> float:
 
 def _renewal_gaps_s(windows: TimeWindows, is_starved: Mask) -> Floats:
     """Return the times between two renewals of a node that `is_starved` half way between them."""
-    gaps_s = [np.zeros(0)]
+    gaps_s = [np.zeros(0)]  # np.concatenate refuses an empty list.
     for column, node in enumerate(windows.nodes):
         # Each sample says how long ago the last renewal was, so several show the same one.
         samples = windows.samples("lease_gap_s", node)
@@ -168,8 +169,9 @@ def _latencies_by_node_state(
     calls_by_node = [windows.samples("cri_latency_ms", node) for node in windows.nodes]
     reads = windows.samples("agent_read_ms", "agents")
     pages = windows.assign(_read_page_latencies(folder))
-    states = {"starved_": throttled >= FULL_THROTTLED_RATIO, "": throttled < CALM_THROTTLED_RATIO}
 
+    # In `Costs`, a latency on a full node has the prefix "starved_", and on a calm node none.
+    states = {"starved_": throttled >= FULL_THROTTLED_RATIO, "": throttled < CALM_THROTTLED_RATIO}
     latencies_ms = {}
     for prefix, is_in_state in states.items():
         # A read or a page does not say which node served it, so all nodes must be in the state.

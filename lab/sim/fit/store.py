@@ -1,7 +1,8 @@
 """Loads and stores calibrations, which are the simulator's fitted costs with their origin.
 
-Two calibrations come with the lab. If the user has made one with `lab calibrate --sim`, it is in
-the cache, and replaces both.
+The *costs* say how much CPU and time things take in the simulator, and are fitted to runs on
+containers. Two calibrations come with the lab. If the user has made one with `lab calibrate --sim`,
+it is in the cache, and replaces both.
 """
 
 import json
@@ -17,8 +18,8 @@ from lab.sim.fit.equations import Estimate
 
 BUILTIN_CALIBRATION = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
 PER_POD_CALIBRATION = BUILTIN_CALIBRATION.with_name("calibration-per-pod.json")
-"""Experiments with a service per pod have their own calibration. The other one stays as it is, so
-that stored experiments keep their results."""
+"""This one is for experiments in which each pod has its own Consul service. It is a separate file
+so that stored experiments with a shared service keep their results."""
 USER_CALIBRATION_FILE = "simulator-calibration.json"
 
 
@@ -72,7 +73,7 @@ def current_calibration(
 
 
 def builtin_calibration_path(experiment: Experiment | None) -> Path:
-    """Return the lab's calibration for an experiment, or for the gossip pool alone if None."""
+    """Return the lab's calibration for an experiment. Without one, return the general one."""
     if experiment and experiment.workload.own_services:
         return PER_POD_CALIBRATION
     return BUILTIN_CALIBRATION

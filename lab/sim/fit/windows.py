@@ -17,7 +17,7 @@ Floats = NDArray[np.float64]
 Mask = NDArray[np.bool_]
 
 WINDOW_S = 6.0
-"""A window of this length has three samples of a node's CPU, and six of its loggers'."""
+"""A window of this length has three samples of a node's CPU, and six of its log shippers'."""
 
 
 class WindowedSamples(NamedTuple):
@@ -41,7 +41,7 @@ class TimeWindows:
 
     def assign(self, timed_values: Sequence[tuple[float, float]]) -> WindowedSamples:
         """Find the window of each (time, value), and drop those that are in none."""
-        at_s, values = np.array(timed_values, float).reshape(-1, 2).T
+        at_s, values = np.array(timed_values, float).reshape(-1, 2).T  # This works for [] too.
         windows = np.floor((at_s - self.begin_s) / WINDOW_S).astype(np.int64)
         is_inside = (windows >= 0) & (windows < self.count)
         return WindowedSamples(at_s[is_inside], values[is_inside], windows[is_inside])
@@ -70,6 +70,7 @@ class TimeWindows:
         events = deque(self.history.events_of("pod"))
         node_of_pod: dict[str, str] = {}
 
+        # The events are replayed in order. An evicted pod keeps its containers until it is deleted.
         counts = np.zeros((self.count, len(self.nodes)))
         for window in range(self.count):
             middle_s = self.begin_s + (window + 0.5) * WINDOW_S

@@ -1,7 +1,8 @@
 """Allocates the arrays of a new gossip pool, and hands them to compiled code.
 
 Compiled code never grows an array, so the arrays have room for the worst case, such as every member
-suspecting every other. state.py says what each array holds.
+suspecting every other. state.py says what each array holds. A *name* is the number of a process,
+and a *ticker* drives its probes or its gossip, at a fixed offset (*phase*) in each interval.
 """
 
 from dataclasses import asdict
@@ -33,8 +34,8 @@ def allocate_arrays(
     Args:
         names: the number of processes that can ever run.
         log_rows: the number of changes that the observers can record.
-        scale: the number of members that each name represents; 1 unless the pool is thinned.
-        rules: the rules of the pool.
+        scale: the number of members that each name represents; see thinned.py.
+        rules: the timing and the version of memberlist.
         rng: gives the pool's seed and the phases of its tickers.
     """
     timing = rules.timing
@@ -82,7 +83,7 @@ def _draw_ticker_phases(names: int, interval_ms: int, rng: np.random.Generator) 
 
 def _new_members(names: int) -> NDArray[Any]:
     members = np.zeros(names, state.MEMBER_DTYPE)
-    members["accepted_keys"] = 1  # Only the bit of key 0 is set, which is plaintext.
+    members["accepted_keys"] = 1 << state.PLAINTEXT
     members["joins_through"] = NONE
     members["awaited_partner"] = NONE
     members["ended_ms"] = NONE
@@ -107,12 +108,11 @@ def _confirmations_wanted(rules: Rules) -> int:
     """Return how many confirmations give a suspicion its shortest length, in a large pool."""
     if not rules.lifeguard.suspicion:
         return 0
-    return max(0, rules.timing.suspicion_mult - 2)
+    return max(0, rules.timing.suspicion_mult - 2)  # See memberlist state.go suspectNode.
 
 
 def _tabulate_by_pool_size(names: int, scale: int, rules: Rules) -> NDArray[np.int64]:
-    """Return `PoolArrays.by_pool_size`, which has a row for each length of a member's list."""
-    # In a thinned pool, each name except the member's own represents `scale` members.
+    # Each name in a list represents `scale` members, except for the list's owner.
     pool_sizes = [0] + [1 + scale * other_names for other_names in range(names)]
     return np.array([_row_for_pool_size(members, rules) for members in pool_sizes])
 
@@ -126,7 +126,7 @@ def _row_for_pool_size(members: int, rules: Rules) -> list[int]:
     shortest_ms = formulas.suspicion_timeout_ms(members, interval_ms, timing.suspicion_mult)
     longest_ms = timing.suspicion_max_mult * shortest_ms
 
-    # A pool that is too small for the wanted confirmations does not wait for any.
+    # Accuser and suspect cannot confirm. If too few others are left, no confirmation is awaited.
     wanted = _confirmations_wanted(rules)
     needed = wanted if members - 2 >= wanted else 0
     suspicions_ms = [
@@ -145,7 +145,7 @@ class _Handle(structref.StructRefProxy):
     """Points to a structure with the fields of `PoolArrays`."""
 
 
-_untyped_structref: Any = structref
+_untyped_structref: Any = structref  # mypy refuses to call Numba's untyped functions.
 _untyped_structref.define_proxy(_Handle, _HandleType, list(PoolArrays._fields))
 
 

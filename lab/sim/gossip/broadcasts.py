@@ -1,12 +1,13 @@
 """Implements the broadcast queue, which holds the news that a member still has to pass on.
 
-A queue has at most one message per subject. Messages that were sent least often go first, then
-long ones before short ones, then newer ones. An alive message is *long*, and all others are
-*short*. A message is deleted when it has been sent as often as the size of the pool requires.
+A queue has at most one message about each other member, the message's *subject*. Messages that were
+sent least often go first, then long ones before short ones, then newer ones. An alive message is
+*long*, and all others are *short*. A message is deleted once it has been sent often enough.
 
 To find the next message without a search, the queue consists of doubly linked lists: one of long
 and one of short messages for each number of transmissions, each with the newest message first. Two
-bit masks in the member's record say which lists are not empty.
+bit masks in the member's record say which lists are not empty. The messages of all members are
+entries of one array. A *ref* is an entry's index plus one, so that 0 can mean none.
 
 Source: memberlist queue.go at 1b4c746. Before PR #167 (2019-01-03), messages that were sent equally
 often had no stated order. The model uses the same order for those versions.
@@ -57,22 +58,21 @@ def enqueue(
     message.kind = kind
     message.incarnation = incarnation
     message.accuser = accuser
-    _link(pool, member, index, 0)
+    _link(pool, member, index, times_sent=0)
 
 
 @compiled
 def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> int:
-    """Append queued messages to the packet in `slot`, and return how many bytes they take.
+    """Append queued messages to the packet in the buffer `slot`. Return the bytes that they take.
 
-    In a thinned pool, the real queue would also hold k - 1 times as many messages about names that
-    are not simulated, and some of them would go first. Their bytes count too. For the j-th of n
-    queued messages, which was sent t of at most m times, they are (k - 1) x min(j, n t / m): as
-    many as its position suggests, but few if the message is new.
+    A large pool simulates only one member in `scale` (thinned.py). Each queued message then stands
+    for `scale` - 1 unsimulated ones, and those that would go first also take room in the packet.
     """
     process = pool.members[member]
     queued = process.queue_length
     transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
     unsimulated_per_name = pool.settings[0].scale - 1
+    # A simulated message has a random place among those that it stands for.
     jitter = random_fraction(pool) if unsimulated_per_name > 0 and queued > 0 else 0.0
 
     first_row = pool.packet_rows[slot]
@@ -91,7 +91,10 @@ def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> in
         content_bytes = ALIVE_BYTES if message.kind == ALIVE else ACCUSATION_BYTES
         size_bytes = content_bytes + COMPOUND_MESSAGE_BYTES
 
-        position = min(taken + jitter, queued * (times_sent + jitter) / transmissions)
+        # The unsimulated messages ahead grow with this one's position. But only those that were
+        # sent less often go first, so a new message has few ahead of it.
+        sent_less_often = queued * (times_sent + jitter) / transmissions
+        position = min(taken + jitter, sent_less_often)
         unsimulated_bytes = max(unsimulated_bytes, size_bytes * unsimulated_per_name * position)
         if used_bytes + unsimulated_bytes + size_bytes > room_bytes:
             break
@@ -117,7 +120,8 @@ def _next_fitting_message(
 
     process = pool.members[member]
     times_sent = times_sent_min
-    while (process.long_lists | process.short_lists) >> times_sent:
+    nonempty_lists = process.long_lists | process.short_lists
+    while nonempty_lists >> times_sent:  # A list of this or a higher count has messages.
         bit = 1 << times_sent
         if process.long_lists & bit and free_bytes >= ALIVE_BYTES:
             return int(pool.queue_ends[member, times_sent, LONG, FIRST])
@@ -141,7 +145,6 @@ def _copy_into_packet(pool: PoolArrays, index: int, slot: int, row: int) -> None
 
 @compiled
 def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first_row: int) -> None:
-    """Put the packet's messages back into the queue, or delete those that were sent enough."""
     process = pool.members[member]
     transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
 
@@ -159,7 +162,7 @@ def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first_row: 
 
 @compiled
 def _allocate_entry(pool: PoolArrays, member: int) -> int:
-    """Return the index of a free entry. In a free entry, `next` is the ref of the next free one."""
+    """Take an entry from the member's free ones, which `next` chains by ref. Return its index."""
     process = pool.members[member]
     if not process.free_message_ref:
         first = pool.usage[0].broadcasts
@@ -175,7 +178,7 @@ def _allocate_entry(pool: PoolArrays, member: int) -> int:
 
 @compiled
 def _link(pool: PoolArrays, member: int, index: int, times_sent: int) -> None:
-    """Insert a message into the list of those that were sent `times_sent` times."""
+    """Insert a message by its age into the list of those that were sent `times_sent` times."""
     process = pool.members[member]
     message = pool.broadcasts[index]
     is_long = message.kind == ALIVE

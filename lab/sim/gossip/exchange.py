@@ -4,12 +4,15 @@ Each side then handles every entry of the other's list like a message, which rep
 missed. A member makes a push/pull on three occasions: to join the pool, at regular intervals with a
 random member that seems alive, and to reconnect to a member that has failed.
 
+A *blocked* member gets no CPU, so it can neither begin nor answer a push/pull. In a large pool,
+each simulated member stands for `scale` members (thinned.py), so its list takes longer to send.
+
 Source: memberlist state.go pushPull, pushPullNode and mergeState; net.go handleConn; serf
 serf.go:1615 handleReconnect.
 """
 
 from lab.sim.compiled import compiled
-from lab.sim.constants import PUSH_PULL_ENTRY_US
+from lab.sim.constants import NO_PUSH_PULL_LIMIT, PUSH_PULL_ENTRY_US
 from lab.sim.gossip.network import keys_match
 from lab.sim.gossip.rng import random_below, random_fraction
 from lab.sim.gossip.rules import merge_remote_view
@@ -29,16 +32,20 @@ def join_pool(pool: PoolArrays, member: int) -> None:
     """
     process = pool.members[member]
     if process.joins_through != NONE and not process.blocked:
-        # In a thinned pool, all the newcomers that this one represents join at the same time.
-        _exchange_lists(pool, member, process.joins_through, pool.settings[0].scale)
+        # All the newcomers that this one stands for join at the same time.
+        _exchange_lists(pool, member, process.joins_through, clients=pool.settings[0].scale)
 
 
 @compiled
 def handle_push_pull_timer(pool: PoolArrays, member: int) -> None:
-    """Make the member's regular push/pull, and schedule the next one."""
+    """Make the member's regular push/pull, and schedule the next one.
+
+    If the partner is blocked for a short time, it becomes the `awaited_partner`, and the timer is
+    set to when it wakes up. The member waits only once, even if the partner is blocked again.
+    """
     process = pool.members[member]
     if process.blocked:
-        process.push_pull_kept = True
+        process.push_pull_kept = True  # `unblock_member` calls this function again.
         return
 
     timer = member_timer(pool, PUSH_PULL_TIMER, member)
@@ -46,14 +53,13 @@ def handle_push_pull_timer(pool: PoolArrays, member: int) -> None:
     process.awaited_partner = NONE
     if partner == NONE:
         partner = _choose_partner(pool, member)
-        # The member waits once for a blocked partner, and then tries whatever its state is.
         if partner != NONE and _wakes_before_timeout(pool, partner):
             process.awaited_partner = partner
             set_timer(pool, timer, pool.members[partner].blocked_until_ms + 1)
             return
 
     if partner != NONE:
-        _exchange_lists(pool, member, partner, 1)
+        _exchange_lists(pool, member, partner, clients=1)
     interval_ms = pool.by_pool_size[process.list_length, PUSH_PULL_MS]
     set_timer(pool, timer, pool.clock[0].now_ms + interval_ms)
 
@@ -73,12 +79,11 @@ def handle_reconnect_timer(pool: PoolArrays, member: int) -> None:
 
     # The probability of an attempt is the number of failed members divided by that of alive ones.
     if random_fraction(pool) * process.serf_alive <= process.serf_failed:
-        _exchange_lists(pool, member, _random_failed_member(pool, member), 1)
+        _exchange_lists(pool, member, _random_failed_member(pool, member), clients=1)
 
 
 @compiled
 def _choose_partner(pool: PoolArrays, member: int) -> int:
-    """Return another member that seems alive, chosen at random, or NONE."""
     for _ in range(DRAWS_PER_NAME * pool.members[member].list_length):
         candidate = random_listed_name(pool, member)
         if candidate != member and state_of(pool, member, candidate) == ALIVE:
@@ -88,7 +93,6 @@ def _choose_partner(pool: PoolArrays, member: int) -> int:
 
 @compiled
 def _wakes_before_timeout(pool: PoolArrays, partner: int) -> bool:
-    """Return whether the partner is blocked now, but can answer within the time-out of TCP."""
     process = pool.members[partner]
     wait_ms = process.blocked_until_ms + 1 - pool.clock[0].now_ms
     return bool(process.running and process.blocked and wait_ms <= pool.settings[0].tcp_timeout_ms)
@@ -111,14 +115,20 @@ def _exchange_lists(pool: PoolArrays, member: int, partner: int, clients: int) -
     entries = settings.scale * (client.list_length + server.list_length)
     duration_ms = max(1, entries * PUSH_PULL_ENTRY_US // 1000)
     wait_ms = max(0, server.serving_until_ms - now_ms)
-    if settings.push_pulls_max > 0 and wait_ms // duration_ms >= settings.push_pulls_max:
+    exchanges_ahead = wait_ms // duration_ms
+    if settings.push_pulls_max != NO_PUSH_PULL_LIMIT and exchanges_ahead >= settings.push_pulls_max:
         return
+
     server.serving_until_ms = now_ms + wait_ms + clients * duration_ms
     client.exchanges += 1
+    _merge_lists(pool, member, partner)
 
+
+@compiled
+def _merge_lists(pool: PoolArrays, member: int, partner: int) -> None:
     # Merging changes the lists, so both are copied first.
-    pushed_names = pool.member_lists[member, : client.list_length].copy()
-    pulled_names = pool.member_lists[partner, : server.list_length].copy()
+    pushed_names = pool.member_lists[member, : pool.members[member].list_length].copy()
+    pulled_names = pool.member_lists[partner, : pool.members[partner].list_length].copy()
     pushed_views = pool.views[member][pushed_names]
     pulled_views = pool.views[partner][pulled_names]
 

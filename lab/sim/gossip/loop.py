@@ -3,7 +3,10 @@
 Each step applies the script's actions, fires the timers and then the tickers, and lets members read
 the packets that wait in their sockets. A *timer* fires once, at the time for which it was set
 (wheel.py). A *ticker* drives a member's probe or gossip loop. It fires once in each interval, at a
-random phase that the member keeps for the whole run.
+random offset, its *phase*, that the member keeps for the whole run.
+
+The *script* lists what the outside world does to the members (script.py). For example, it *blocks*
+a member, which then gets no CPU, so that the packets for it pile up in its socket (network.py).
 """
 
 from lab.sim.compiled import compiled, compiled_entry_point
@@ -19,6 +22,7 @@ def run_event_loop(pool: PoolArrays, end_ms: int) -> None:
     """Simulate the pool from its current time up to `end_ms`."""
     clock = pool.clock[0]
     while clock.now_ms < end_ms:
+        # While the flag is set, `wheel.set_timer` may still add timers to this millisecond.
         clock.is_firing_timers = True
         script.apply_due_actions(pool)
         _fire_timers(pool)
@@ -32,7 +36,7 @@ def run_event_loop(pool: PoolArrays, end_ms: int) -> None:
 @compiled
 def _fire_timers(pool: PoolArrays) -> None:
     """Fire the timers that are due, also those that are set for this millisecond meanwhile."""
-    names = len(pool.members)
+    member_count = len(pool.members)
     first_suspicion_timer = wheel.suspicion_timer(pool, 0)
 
     number = wheel.pop_due_timer(pool)
@@ -40,8 +44,7 @@ def _fire_timers(pool: PoolArrays) -> None:
         if number >= first_suspicion_timer:
             expire_suspicion(pool, number - first_suspicion_timer)
         else:
-            kind = number // names
-            member = number % names
+            kind, member = divmod(number, member_count)  # This reverses `wheel.member_timer`.
             if pool.members[member].running:
                 _fire_member_timer(pool, kind, member)
         number = wheel.pop_due_timer(pool)
@@ -63,7 +66,6 @@ def _fire_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
 
 @compiled
 def _fire_tickers(pool: PoolArrays) -> None:
-    """Fire the probe tickers whose phase has come, and then the gossip tickers."""
     now_ms = pool.clock[0].now_ms
     settings = pool.settings[0]
 
@@ -82,10 +84,10 @@ def _fire_tickers(pool: PoolArrays) -> None:
 
 @compiled
 def _read_pending_sockets(pool: PoolArrays) -> None:
-    """Let each member with a pending socket read for one millisecond, unless it is blocked."""
     usage = pool.usage[0]
     pending_at_start = usage.pending_sockets
 
+    # The list is compacted in place: sockets that stay pending move to its front.
     kept = 0
     for position in range(pending_at_start):
         member = pool.pending_sockets[position]
@@ -119,9 +121,9 @@ def _read_socket(pool: PoolArrays, member: int) -> None:
         process.has_unread = process.socket_rows > 0
 
         kind = row[packet.KIND]
-        is_gossip = kind < packet.PING
+        is_gossip = kind not in packet.HEAD_KINDS
         if is_gossip:
-            # In a thinned pool, the member would also read about the names that are left out.
+            # If only one member in `scale` is simulated, a message stands for that many.
             messages_read += pool.settings[0].scale
             incarnation = row[packet.INCARNATION]
             accuser = row[packet.ACCUSER]
@@ -129,7 +131,7 @@ def _read_socket(pool: PoolArrays, member: int) -> None:
         else:
             # The head becomes a packet of its own. Its gossip follows in the socket's next rows.
             messages_read += 1
-            for column in range(packet.CHARGED_BYTES):
-                pool.packets[0, packet.HEAD, column] = row[column]
-            pool.packet_rows[0] = 1
-            probe.handle_probe_packet(pool, 0, member)
+            for column in range(packet.COLUMNS_COPIED):
+                pool.packets[packet.FIRST_SLOT, packet.HEAD, column] = row[column]
+            pool.packet_rows[packet.FIRST_SLOT] = 1
+            probe.handle_probe_packet(pool, packet.FIRST_SLOT, member)

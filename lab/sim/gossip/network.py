@@ -1,9 +1,14 @@
-"""Delivers UDP packets from one member to another.
+"""Delivers UDP packets from one member of the gossip pool to another.
+
+The sender builds a packet in a *slot*, one of two scratch buffers. A packet consists of *rows*: a
+head with the ping, ack or nack, if any, and then one row per message of gossip (packet.py).
 
 A packet arrives in the millisecond in which it is sent. Usually the receiver reads it at once, and
-the code that sent it calls the receiver's handler. If the receiver is blocked or has older packets
-to read, the packet waits in its socket until loop.py reads it. A packet is lost if the socket is
-full, if the receiver does not run, or if the receiver does not accept the sender's gossip key.
+the code that sent it calls the receiver's handler. If the receiver is *blocked* (it gets no CPU) or
+has older packets to read, the rows wait in its socket, a ring buffer, until loop.py reads them.
+
+A packet is lost if the socket is full, if the receiver does not run, or if the receiver does not
+accept the sender's encryption key. Keys are small numbers, and `PLAINTEXT` counts as one of them.
 
 Source: memberlist net.go packetListen and packetHandler.
 """
@@ -13,11 +18,11 @@ from lab.sim.compiled import compiled
 from lab.sim.gossip import packet
 from lab.sim.gossip.broadcasts import fill_packet
 from lab.sim.gossip.rules import handle_message
-from lab.sim.gossip.state import NONE, PoolArrays
+from lab.sim.gossip.state import NONE, PLAINTEXT, PoolArrays
 
 SOCKET_ROWS_MAX = 1024
-"""A socket holds this many rows. The packets that fit into its bytes have fewer, unless all of them
-are full."""
+"""The ring buffer has a fixed length, which limits a socket in addition to its bytes. The bytes
+last for about 500 small packets, so this limit only applies if packets average over two rows."""
 
 
 @compiled
@@ -31,7 +36,7 @@ def send_with_gossip(pool: PoolArrays, slot: int, target: int, head_bytes: int) 
     sender = pool.packets[slot, packet.HEAD, packet.SENDER]
 
     room_bytes = constants.UDP_BUFFER_BYTES - constants.COMPOUND_HEADER_BYTES
-    if pool.members[sender].key > 0:
+    if pool.members[sender].key != PLAINTEXT:
         room_bytes -= constants.ENCRYPTION_BYTES
     if head_bytes > 0:
         room_bytes -= head_bytes + constants.COMPOUND_MESSAGE_BYTES
@@ -48,14 +53,13 @@ def send_packet(pool: PoolArrays, slot: int, target: int, payload_bytes: int) ->
     """
     sender = pool.members[pool.packets[slot, packet.HEAD, packet.SENDER]]
     size_bytes = payload_bytes + constants.COMPOUND_HEADER_BYTES
-    if sender.key > 0:
+    if sender.key != PLAINTEXT:
         size_bytes += constants.ENCRYPTION_BYTES
     sender.packets += 1
     sender.bytes += size_bytes
 
     receiver = pool.members[target]
-    accepts_key = (receiver.accepted_keys >> sender.key) & 1
-    if not receiver.running or not accepts_key:
+    if not receiver.running or not _includes_key(receiver.accepted_keys, sender.key):
         return False
 
     if receiver.blocked or receiver.has_unread:
@@ -90,14 +94,23 @@ def keys_match(pool: PoolArrays, member: int, peer: int) -> bool:
     """Return whether two members can talk over TCP, for which each must accept the other's key."""
     process = pool.members[member]
     peer_process = pool.members[peer]
-    member_accepts = (process.accepted_keys >> peer_process.key) & 1
-    peer_accepts = (peer_process.accepted_keys >> process.key) & 1
-    return bool(member_accepts and peer_accepts)
+    member_accepts = _includes_key(process.accepted_keys, peer_process.key)
+    peer_accepts = _includes_key(peer_process.accepted_keys, process.key)
+    return member_accepts and peer_accepts
+
+
+@compiled
+def _includes_key(accepted_keys: int, key: int) -> bool:
+    """Return whether the key is in a bit mask that has bit k set for each accepted key k."""
+    return bool((accepted_keys >> key) & 1)
 
 
 @compiled
 def _put_into_socket(pool: PoolArrays, slot: int, member: int, charged_bytes: int) -> None:
-    """Copy the packet into the member's socket. If it does not fit, it is lost."""
+    """Copy the packet into the member's socket, or drop it if it does not fit.
+
+    `charged_bytes` is what the packet takes of the socket's buffer, with the kernel's overhead.
+    """
     receiver = pool.members[member]
     rows = pool.packet_rows[slot]
     if receiver.socket_bytes + charged_bytes > constants.SOCKET_BUFFER_BYTES:
@@ -109,8 +122,9 @@ def _put_into_socket(pool: PoolArrays, slot: int, member: int, charged_bytes: in
     first_row = packet.HEAD if has_head else packet.HEAD + 1
     for row in range(first_row, rows):
         position = (receiver.socket_start + receiver.socket_rows) % SOCKET_ROWS_MAX
-        for column in range(packet.CHARGED_BYTES):
+        for column in range(packet.COLUMNS_COPIED):
             pool.sockets[member, position, column] = pool.packets[slot, row, column]
+
         # The packet takes its bytes of the buffer until its last row is read.
         is_last = row == rows - 1
         pool.sockets[member, position, packet.CHARGED_BYTES] = charged_bytes if is_last else 0

@@ -1,17 +1,25 @@
 """Defines how a UDP packet is laid out in the pool's arrays.
 
 A packet is a few rows of integers. Row 0 is the *head*, which is the ping, ack or nack of a probe.
-Each further row is one message of gossip. Packets are built in two *slots* of `PoolArrays.packets`,
-because a member builds its answer to a ping before it reads the gossip that came with the ping.
+Each further row is one message of gossip. The columns mean different things in the two:
+
+    head:     KIND  SENDER   PROBER       RELAY_NUMBER  SERIAL
+    message:  KIND  SUBJECT  INCARNATION  ACCUSER       TIMES_SENT  BROADCAST_INDEX
+
+A packet is built in a *slot* of `PoolArrays.packets`. There are two slots, because a member builds
+its answer to a ping before it reads the gossip that came with the ping.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.state import PoolArrays
 
 PING, ACK, NACK, INDIRECT_PING = range(5, 9)
-"""The kinds of heads follow the kinds of gossip in state.py, so that a socket can hold both. The
-head of a packet with nothing but gossip has the kind NONE."""
+HEAD_KINDS = (PING, ACK, NACK, INDIRECT_PING)
+"""These numbers continue after the kinds of messages in state.py, so that KIND tells a head from a
+message in a socket. The head of a packet with nothing but gossip has the kind NONE."""
 
+FIRST_SLOT = 0
+"""A packet starts in this slot, unless it is built while another packet is being read."""
 HEAD = 0
 ROWS_MAX = 260
 """A slot has room for the head and for the 255 messages that memberlist allows in a packet."""
@@ -19,14 +27,23 @@ ROWS_MAX = 260
 COLUMNS = 6
 KIND = 0
 SENDER, PROBER, RELAY_NUMBER, SERIAL = range(1, 5)
-"""A head names its sender and its probe. RELAY_NUMBER says which of the prober's relays sent the
-ping, or must pass on the ack. It is NONE between the prober and the target."""
+"""PROBER and SERIAL identify the probe (probe.py). RELAY_NUMBER says which of the prober's relays
+sent the ping, or must pass on the ack. It is NONE between the prober and the target."""
 TARGET = PROBER
 """The sender of an INDIRECT_PING is the prober, so this column names the member to ping instead."""
 SUBJECT, INCARNATION, ACCUSER, TIMES_SENT, BROADCAST_INDEX = range(1, 6)
-"""A message has its content, and two columns with which the sender puts it back into its queue."""
+"""Only the sender needs the last two columns, to put the message back into its queue."""
+
+COLUMNS_COPIED = 5
+"""This many columns of a row are copied into the socket of a receiver that cannot read it yet."""
 CHARGED_BYTES = 5
-"""In a socket, the last column says how many bytes of the buffer are free once the row is read."""
+"""In a socket, the remaining column has the bytes of the buffer that reading the row frees."""
+
+
+@compiled
+def other_slot(slot: int) -> int:
+    """Return the slot for an answer to the packet in `slot`."""
+    return 1 - slot
 
 
 @compiled

@@ -2,7 +2,9 @@
 
 A pool gets its size, its rules and a script of actions, and is then run up to a given time. Its
 results are the members' counters, and a log of the changes that chosen members, the *observers*,
-have seen. This pool is *exact*: it has every member's view of every other. thinned.py has the
+have seen. Every process that ever starts has its own number, its *name*.
+
+This pool is *exact*: it holds what every member believes about every other. thinned.py has the
 approximation for larger pools.
 """
 
@@ -19,8 +21,7 @@ from lab.sim.gossip.allocation import allocate_arrays, create_handle
 from lab.sim.gossip.loop import run_event_loop
 
 MEMBER_NAMES_MAX = 8_000
-"""A pair of names takes up to 90 bytes, so a pool with this many takes up to 6 GB. A storm among
-1,000 members uses a tenth."""
+"""A pair of names takes up to 90 bytes, so a pool with this many names takes up to 6 GB."""
 
 
 class ScriptAction(NamedTuple):
@@ -43,13 +44,13 @@ class PoolSize:
     Args:
         members: the number of members that run from the start and know each other.
         names: the number of processes that will ever run, the first `members` included.
-        notes_max: the number of changes that the observers can record. Further ones are dropped.
+        log_rows: the number of changes that the observers can record. Further ones are dropped.
         scale: the number of names that each simulated name represents; see `ThinnedPool`.
     """
 
     members: int
     names: int
-    notes_max: int = 0
+    log_rows: int = 0
     scale: int = 1
 
 
@@ -63,7 +64,7 @@ class GossipPool:
     Args:
         size: how large the pool is.
         rules: the timing and the version of memberlist.
-        chance: gives the seed of the run.
+        rng: gives the seed of the run.
         actions: the script, in any order.
         observers: the members that write to `observer_log`.
 
@@ -79,7 +80,7 @@ class GossipPool:
         self,
         size: PoolSize,
         rules: Rules,
-        chance: np.random.Generator,
+        rng: np.random.Generator,
         actions: Actions = (),
         observers: Sequence[int] = (),
     ) -> None:
@@ -88,7 +89,7 @@ class GossipPool:
                 f"{size.members} members of {size.names} names; a pool holds {MEMBER_NAMES_MAX}"
             )
 
-        self.arrays = allocate_arrays(size.names, size.notes_max, size.scale, rules, chance)
+        self.arrays = allocate_arrays(size.names, size.log_rows, size.scale, rules, rng)
         self.arrays.members["observer"][list(observers)] = True
         self._packets_before_run = np.zeros(size.names, np.int64)
         self._replace_script(script_rows(actions))
@@ -136,7 +137,7 @@ class GossipPool:
         by_time = np.argsort(rows[:, script.AT_MS], kind="stable")
         self.arrays = self.arrays._replace(script=rows[by_time])
         self.arrays.usage["script"] = 0
-        self.handle = create_handle(self.arrays)
+        self.handle = create_handle(self.arrays)  # The old handle points to the old script.
 
 
 def script_rows(actions: Actions) -> NDArray[np.int64]:

@@ -5,8 +5,12 @@ the time-out, it asks a few *relays* to ping the target, and also tries TCP. A r
 on, or else sends a *nack*, which shows that the prober itself can still be reached. If nothing has
 come from the target by the deadline, the prober suspects it.
 
-A blocked loop stops before it sends, but its timers keep running. When it wakes up, its deadline
-may have passed, and it then accuses a healthy target.
+A *blocked* member gets no CPU. Its loop stops before it sends, but its timers keep running. When it
+wakes up, its deadline may have passed, and it then accuses a healthy target.
+
+A packet is built in one of two *slots* (packet.py). Sending returns True if the receiver reads the
+packet at once, and the sending code then calls the receiver's handler. So a whole probe can end
+within the call that sends its ping. Each probe has a *serial*, which tells late answers apart.
 
 Source: memberlist state.go:232-521 probe and probeNode; net.go handleIndirectPing.
 """
@@ -15,7 +19,7 @@ from lab.sim import constants
 from lab.sim.compiled import compiled
 from lab.sim.gossip import packet, views
 from lab.sim.gossip.network import handle_gossip, keys_match, send_packet, send_with_gossip
-from lab.sim.gossip.packet import ACK, HEAD, INDIRECT_PING, NACK, PING, open_packet
+from lab.sim.gossip.packet import ACK, FIRST_SLOT, HEAD, INDIRECT_PING, NACK, PING, open_packet
 from lab.sim.gossip.rules import change_health_score, handle_message
 from lab.sim.gossip.state import ALIVE, NONE, SUSPECT, PoolArrays
 from lab.sim.gossip.wheel import (
@@ -32,7 +36,7 @@ IDLE, PING_DUE, PING_SENT, RELAYS_DUE, RELAYS_ASKED = range(5)
 
 @compiled
 def handle_probe_tick(pool: PoolArrays, member: int) -> None:
-    """Start a probe. While the last one is running, one tick is kept and further ones are lost."""
+    """Start this interval's probe, or note that one is due if the last is still running."""
     if pool.members[member].phase == IDLE:
         _start_probe(pool, member)
     else:
@@ -83,7 +87,7 @@ def resume_blocked_probe(pool: PoolArrays, member: int) -> None:
 
 @compiled
 def _start_probe(pool: PoolArrays, member: int) -> None:
-    target = _next_target(pool, member)
+    target = _advance_to_next_target(pool, member)
     if target == NONE:
         return
 
@@ -105,8 +109,8 @@ def _start_probe(pool: PoolArrays, member: int) -> None:
 
 
 @compiled
-def _next_target(pool: PoolArrays, member: int) -> int:
-    """Return the next name of the member's list that is neither dead nor its own, or NONE."""
+def _advance_to_next_target(pool: PoolArrays, member: int) -> int:
+    """Move on in the member's list to another member that is not dead. Return it, or NONE."""
     prober = pool.members[member]
     steps = 0
     while steps < prober.list_length:
@@ -124,11 +128,10 @@ def _next_target(pool: PoolArrays, member: int) -> int:
 
 @compiled
 def _finish_lap(pool: PoolArrays, member: int) -> None:
-    """Go back to the start of the member's list, and reset the list after a complete lap."""
     prober = pool.members[member]
     prober.list_position = 0
 
-    # If each name represents k members, a lap over the complete list takes k laps over this one.
+    # If only one member in `scale` is simulated, a complete lap takes that many over this list.
     prober.laps = (prober.laps + 1) % pool.settings[0].scale
     if prober.laps == 0:
         views.reset_member_list(pool, member)
@@ -142,21 +145,21 @@ def _send_ping(pool: PoolArrays, member: int) -> None:
     prober.pings += 1
     prober.phase = PING_SENT
 
-    open_packet(pool, 0, PING, member, member, NONE, prober.serial)
+    open_packet(pool, FIRST_SLOT, PING, member, member, NONE, prober.serial)
     if settings.buddy and prober.target_state == SUSPECT:
         # Lifeguard's Buddy System tells a suspect of the accusation, in place of other gossip.
-        accusation = pool.packets[0, HEAD + 1]
+        accusation = pool.packets[FIRST_SLOT, HEAD + 1]
         accusation[packet.KIND] = SUSPECT
         accusation[packet.SUBJECT] = prober.target
         accusation[packet.INCARNATION] = prober.target_incarnation
         accusation[packet.ACCUSER] = member
-        pool.packet_rows[0] += 1
+        pool.packet_rows[FIRST_SLOT] += 1
         payload_bytes = constants.PING_BYTES + constants.ACCUSATION_BYTES
-        is_read = send_packet(pool, 0, prober.target, payload_bytes)
+        is_read = send_packet(pool, FIRST_SLOT, prober.target, payload_bytes)
     else:
-        is_read = send_with_gossip(pool, 0, prober.target, constants.PING_BYTES)
+        is_read = send_with_gossip(pool, FIRST_SLOT, prober.target, constants.PING_BYTES)
     if is_read:
-        _handle_ping(pool, 0, prober.target)
+        _handle_ping(pool, FIRST_SLOT, prober.target)
 
     if prober.phase != PING_SENT:  # The ack has already ended the probe.
         return
@@ -179,9 +182,9 @@ def _ask_relays(pool: PoolArrays, member: int) -> None:
     prober.nacks_expected = relay_count if pool.settings[0].lha_probe else 0
     for number in range(relay_count):
         relay = pool.relay_requests[member, number].relay
-        open_packet(pool, 0, INDIRECT_PING, member, prober.target, number, prober.serial)
-        if send_with_gossip(pool, 0, relay, constants.INDIRECT_BYTES):
-            _relay_ping(pool, 0, relay)
+        open_packet(pool, FIRST_SLOT, INDIRECT_PING, member, prober.target, number, prober.serial)
+        if send_with_gossip(pool, FIRST_SLOT, relay, constants.INDIRECT_BYTES):
+            _relay_ping(pool, FIRST_SLOT, relay)
 
     if prober.phase != RELAYS_ASKED:  # An ack through a relay has already ended the probe.
         return
@@ -224,7 +227,6 @@ def _is_chosen_relay(pool: PoolArrays, member: int, relay: int, chosen: int) -> 
 
 @compiled
 def _accept_ack(pool: PoolArrays, member: int, serial: int) -> None:
-    """End the member's probe, if the ack belongs to it and has come in time."""
     prober = pool.members[member]
     is_awaited = prober.serial == serial and prober.phase >= PING_SENT
     if is_awaited and pool.clock[0].now_ms <= prober.deadline_ms:
@@ -241,12 +243,12 @@ def _count_nack(pool: PoolArrays, member: int, serial: int) -> None:
 
 @compiled
 def _decide_at_deadline(pool: PoolArrays, member: int) -> None:
-    """End a probe that got no ack, and suspect the target unless it answered over TCP."""
     prober = pool.members[member]
     if _has_answered_over_tcp(pool, member):
         change_health_score(pool, member, -1)
     else:
-        # Each missing nack points to the prober itself. Without nacks, every failed probe does.
+        # A missing nack suggests that the prober itself is slow, so each raises its score. If no
+        # nacks were expected, the failed probe counts once.
         penalty = prober.nacks_expected - prober.nacks if prober.nacks_expected > 0 else 1
         change_health_score(pool, member, penalty)
         handle_message(pool, member, SUSPECT, prober.target, prober.target_incarnation, member)
@@ -290,7 +292,7 @@ def _handle_ping(pool: PoolArrays, slot: int, member: int) -> None:
     relay_number = pool.packets[slot, HEAD, packet.RELAY_NUMBER]
     serial = pool.packets[slot, HEAD, packet.SERIAL]
 
-    ack_slot = 1 - slot
+    ack_slot = packet.other_slot(slot)
     open_packet(pool, ack_slot, ACK, member, prober, relay_number, serial)
     is_read = send_with_gossip(pool, ack_slot, sender, constants.ACK_BYTES)
     handle_gossip(pool, slot, member)
@@ -331,7 +333,7 @@ def _relay_ping(pool: PoolArrays, slot: int, member: int) -> None:
     relay_number = pool.packets[slot, HEAD, packet.RELAY_NUMBER]
     serial = pool.packets[slot, HEAD, packet.SERIAL]
 
-    ping_slot = 1 - slot
+    ping_slot = packet.other_slot(slot)
     open_packet(pool, ping_slot, PING, member, prober, relay_number, serial)
     is_read = send_with_gossip(pool, ping_slot, target, constants.PING_BYTES)
     handle_gossip(pool, slot, member)
@@ -359,7 +361,7 @@ def handle_nack_timer(pool: PoolArrays, prober: int, relay_number: int) -> None:
         set_timer(pool, timer, relay.blocked_until_ms + 1)
         return
 
-    open_packet(pool, 0, NACK, request.relay, prober, NONE, request.serial)
-    if send_with_gossip(pool, 0, prober, constants.NACK_BYTES):
-        handle_gossip(pool, 0, prober)
+    open_packet(pool, FIRST_SLOT, NACK, request.relay, prober, NONE, request.serial)
+    if send_with_gossip(pool, FIRST_SLOT, prober, constants.NACK_BYTES):
+        handle_gossip(pool, FIRST_SLOT, prober)
         _count_nack(pool, prober, request.serial)

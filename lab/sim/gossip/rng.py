@@ -20,7 +20,6 @@ _FLOAT_BITS = 53
 
 @compiled
 def _random_bits(pool: PoolArrays) -> np.uint64:
-    """Return 64 random bits."""
     counter = pool.rng_state[0] + _INCREMENT
     pool.rng_state[0] = counter
 

@@ -4,17 +4,20 @@ Five times a second, a member with queued messages sends a *round* of gossip: on
 a few random members. Members that died a short time ago are among them, so that one that was
 wrongly declared dead can refute that.
 
+A *tick* is the loop's signal for the next round. A *blocked* member gets no CPU, and makes up for a
+few missed ticks when it wakes up.
+
 Source: memberlist state.go:590 gossip, util.go kRandomNodes.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.network import handle_gossip, send_with_gossip
-from lab.sim.gossip.packet import open_packet
+from lab.sim.gossip.packet import FIRST_SLOT, open_packet
 from lab.sim.gossip.state import ALIVE, DEAD, NONE, SUSPECT, PoolArrays
 from lab.sim.gossip.views import DRAWS_PER_NAME, random_listed_name, state_of
 
 TICKS_KEPT_MAX = 2
-"""A blocked loop stops before the first packet of one round, and its ticker keeps one more tick."""
+"""A blocked loop hangs in the round of one tick, and its ticker buffers one more."""
 
 
 @compiled
@@ -44,9 +47,11 @@ def _send_round(pool: PoolArrays, member: int) -> None:
             return
 
         target = pool.gossip_targets[number]
-        open_packet(pool, 0, NONE, member, NONE, NONE, NONE)
-        if send_with_gossip(pool, 0, target, 0):
-            handle_gossip(pool, 0, target)
+        # The packet belongs to no probe, so its head names only the sender.
+        open_packet(pool, FIRST_SLOT, NONE, member, prober=NONE, relay_number=NONE, serial=NONE)
+        is_read_at_once = send_with_gossip(pool, FIRST_SLOT, target, head_bytes=0)
+        if is_read_at_once:
+            handle_gossip(pool, FIRST_SLOT, target)
 
 
 @compiled
@@ -64,6 +69,7 @@ def _choose_targets(pool: PoolArrays, member: int) -> int:
             pool.gossip_targets[number] = random_listed_name(pool, member)
         draws_left -= wanted - first_missing
 
+        # The suitable ones move to the front, and the next pass draws the others again.
         for number in range(first_missing, wanted):
             target = pool.gossip_targets[number]
             if _may_get_gossip(pool, member, target) and not _is_chosen(pool, target, chosen):
@@ -74,7 +80,6 @@ def _choose_targets(pool: PoolArrays, member: int) -> int:
 
 @compiled
 def _may_get_gossip(pool: PoolArrays, member: int, target: int) -> bool:
-    """Return whether the target is another member that seems alive, suspect or recently dead."""
     if target == member:
         return False
 
@@ -88,7 +93,6 @@ def _may_get_gossip(pool: PoolArrays, member: int, target: int) -> bool:
 
 @compiled
 def _is_chosen(pool: PoolArrays, target: int, chosen: int) -> bool:
-    """Return whether the target is among the first `chosen` targets of this round."""
     is_chosen = False
     for number in range(chosen):  # Numba cannot compile `any` with a generator.
         is_chosen |= pool.gossip_targets[number] == target

@@ -1,9 +1,12 @@
 """Applies memberlist's rules for the messages alive, suspect, dead and left.
 
-A member ignores a message that is no news, and passes on every other. An accusation holds for the
-incarnation that it names, so the accused refutes it by announcing a higher one. A name that a
-member has forgotten is accepted with any incarnation. That is how a dead member comes back: it only
-takes a peer that has missed the death.
+A message is about one member, its *subject*, and names an *incarnation*: a version number that only
+the subject raises. The receiver ignores a message that adds nothing to its *view* of the subject.
+Otherwise it updates the view, and passes the message on.
+
+An accusation holds only for its incarnation, so the accused refutes it by announcing a higher one.
+A subject that the receiver has forgotten is accepted with any incarnation. So a dead member comes
+back as soon as a peer that has missed the death reports it as alive.
 
 Source: memberlist state.go at 1b4c746: aliveNode (:940), suspectNode (:1210), deadNode, refute
 (:921) and mergeState (:1311).
@@ -29,7 +32,7 @@ from lab.sim.gossip.state import (
 def handle_message(
     pool: PoolArrays, member: int, kind: int, subject: int, incarnation: int, accuser: int
 ) -> None:
-    """Let the member handle one message about the subject."""
+    """Let the member handle a message whose `kind` is ALIVE, SUSPECT, DEAD or LEFT."""
     if not views.is_news(pool.views[member, subject], kind, incarnation):
         return
 
@@ -46,7 +49,7 @@ def handle_message(
 
 @compiled
 def merge_remote_view(pool: PoolArrays, member: int, subject: int, remote_view: int) -> None:
-    """Let the member handle one entry of the list that it got in a push/pull.
+    """Let the member handle one entry of the list that a peer sent it (exchange.py).
 
     A subject that is dead in that list is only suspected, as if the member had accused it itself.
     """
@@ -56,7 +59,7 @@ def merge_remote_view(pool: PoolArrays, member: int, subject: int, remote_view: 
 
 @compiled
 def expire_suspicion(pool: PoolArrays, index: int) -> None:
-    """Declare a suspect dead, because it has not refuted the suspicion in time."""
+    """Declare a suspect dead, because it has not refuted the suspicion in row `index` in time."""
     member = pool.suspicions[index, suspicions.OWNER]
     subject = pool.suspicions[index, suspicions.SUBJECT]
     suspicions.drop_suspicion(pool, member, subject)
@@ -75,7 +78,9 @@ def announce_alive(pool: PoolArrays, member: int, incarnation: int) -> None:
 
 @compiled
 def change_health_score(pool: PoolArrays, member: int, change: int) -> None:
-    """Add to the member's health score, within 0 to 7. Without LHA-Probe, the score stays 0.
+    """Add to the member's health score, which goes from 0 (healthy) to 7 and slows its probes.
+
+    The score belongs to Lifeguard's LHA-Probe, and stays 0 if that is off.
 
     Source: memberlist awareness.go:32 ApplyDelta.
     """
@@ -104,7 +109,7 @@ def _handle_alive(pool: PoolArrays, member: int, subject: int, incarnation: int)
     pool.members[member].updates += 1
     views.set_view(pool, member, subject, ALIVE, incarnation)
 
-    # Serf does not hear of suspicions, so it still lists a suspect as alive.
+    # Serf, the layer above memberlist, does not hear of suspicions, so it lists a suspect as alive.
     if former_state not in (ALIVE, SUSPECT):
         views.notify_serf(pool, member, subject, ALIVE)
 
@@ -113,7 +118,6 @@ def _handle_alive(pool: PoolArrays, member: int, subject: int, incarnation: int)
 def _handle_suspect(
     pool: PoolArrays, member: int, subject: int, incarnation: int, accuser: int
 ) -> None:
-    """Start a suspicion, or confirm the one that is running."""
     if views.state_of(pool, member, subject) == SUSPECT:
         if suspicions.confirm_suspicion(pool, member, subject, accuser):
             enqueue(pool, member, subject, SUSPECT, incarnation, accuser)
@@ -123,6 +127,7 @@ def _handle_suspect(
     views.set_view(pool, member, subject, SUSPECT, incarnation)
     suspicions.begin_suspicion(pool, member, subject, accuser)
 
+    # The first suspicion of an ended process is recorded, to measure the time until detection.
     suspect = pool.members[subject]
     if suspect.ended_ms != NONE and suspect.first_suspected_ms == NONE:
         suspect.first_suspected_ms = pool.clock[0].now_ms

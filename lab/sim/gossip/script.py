@@ -6,9 +6,9 @@ The script is an array with one action per row, sorted by time. For example, the
 * START starts the process. The argument is the member that it joins through, or NONE.
 * KILL ends the process without a word to the others.
 * LEAVE lets the member announce that it leaves. It goes on running until it is killed.
-* BLOCK blocks the member. The argument is when that ends, in ms.
-* SET_KEY gives the member the gossip key in the argument; 0 is plaintext.
-* ACCEPT_KEYS sets the keys that the member accepts. The argument has one bit for each.
+* BLOCK takes the CPU from the member. The argument is when that ends, in ms.
+* SET_KEY makes the member encrypt its gossip. The argument is the key's number, or PLAINTEXT.
+* ACCEPT_KEYS sets the keys that the member accepts. The argument has bit k set for key k.
 * ANNOUNCE lets the member announce itself again, as after a change of its tags.
 """
 
@@ -34,6 +34,7 @@ START, KILL, LEAVE, BLOCK, SET_KEY, ACCEPT_KEYS, ANNOUNCE = range(7)
 AT_MS, ACTION, MEMBER, ARGUMENT = range(4)
 """A row of the script has these columns."""
 FIRST_INCARNATION = 1
+"""A member's *incarnation* is its version number, which it raises with each announcement."""
 
 
 @compiled_entry_point
@@ -54,17 +55,20 @@ def start_steady_pool(pool: PoolArrays, count: int) -> None:
             set_view(pool, member, subject, ALIVE, FIRST_INCARNATION)
             pool.pairs[member, subject].serf_state = ALIVE
             pool.member_lists[member, subject] = subject
-        reset_member_list(pool, member)
+        reset_member_list(pool, member)  # This shuffles the list.
 
+        # If only one member in `scale` is simulated, a round of probes takes that many laps.
         process.list_position = random_below(pool, count)
         if scale > 1:
             process.laps = random_below(pool, scale)
-        _start_timers(pool, member, random_below(pool, pool.by_pool_size[count, PUSH_PULL_MS]))
+
+        interval_ms = pool.by_pool_size[count, PUSH_PULL_MS]
+        _start_timers(pool, member, random_below(pool, interval_ms))
 
 
 @compiled
 def apply_due_actions(pool: PoolArrays) -> None:
-    """Apply the actions of the script whose time has come."""
+    """Apply the actions whose time has come. `usage.script` counts those applied so far."""
     usage = pool.usage[0]
     now_ms = pool.clock[0].now_ms
     while usage.script < len(pool.script) and pool.script[usage.script, AT_MS] <= now_ms:
@@ -140,14 +144,13 @@ def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
 
     # The first push/pull follows a random delay and one whole interval (memberlist state.go
     # pushPullTrigger).
-    interval_ms = pool.by_pool_size[1, PUSH_PULL_MS]
+    interval_ms = pool.by_pool_size[process.list_length, PUSH_PULL_MS]
     _start_timers(pool, member, random_below(pool, interval_ms) + interval_ms)
     join_pool(pool, member)
 
 
 @compiled
 def _start_timers(pool: PoolArrays, member: int, push_pull_after_ms: int) -> None:
-    """Schedule the member's first push/pull, and its first reconnect at a random time."""
     now_ms = pool.clock[0].now_ms
     set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), now_ms + push_pull_after_ms)
 

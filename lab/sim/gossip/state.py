@@ -3,6 +3,9 @@
 Numba compiles code on arrays, so records refer to each other by index. Arrays with an entry for
 each pair of names have narrow types, and take memory only where they were written to. They start
 as zeros, so a *ref*, such as `message_ref`, is an index plus one, and 0 means that there is none.
+
+A *name* is the number of a process, and a *view* is what one member believes about another, the
+*subject*. The package's docstring has the other words.
 """
 
 from typing import Any, NamedTuple
@@ -13,10 +16,13 @@ from numpy.typing import NDArray
 from lab.sim.constants import Timing
 
 NONE = -1
-"""This value stands for a missing member, index or time."""
+"""This value stands for a missing member, index or time, since an integer array has no None."""
+PLAINTEXT = 0
+"""Gossip keys are numbers, and this one stands for no encryption."""
 
 ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
-"""The states of a view are also the kinds of gossip. ABSENT means never known, or forgotten."""
+"""A view has one of these states, and a message of gossip has the state that it claims as its
+*kind*. ABSENT means never known, or forgotten."""
 
 STATE_BITS = 0b0111
 CONFIRMED_BIT = 0b1000
@@ -35,12 +41,12 @@ def _record_dtype(field_type: type[np.integer[Any]], *fields: str) -> np.dtype[n
 
 MEMBER_DTYPE = _record_dtype(
     np.int64,
-    # The arrival of a packet needs only these fields, which take 64 bytes together.
+    # The arrival of a packet needs only these fields, which fit into one cache line.
     "running",
-    "blocked",
+    "blocked",  # The process gets no CPU.
     "has_unread",  # Packets wait in the socket, so a new one must queue behind them.
     "accepted_keys",  # Bit k is set if the member accepts gossip key k.
-    "key",  # The member sends with this gossip key; 0 is plaintext.
+    "key",  # The member sends with this gossip key.
     "list_length",
     "queue_length",
     "socket_rows",

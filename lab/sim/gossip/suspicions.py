@@ -4,6 +4,10 @@ A member that suspects another starts a timer, at whose end it declares the susp
 Lifeguard, the timer starts long, and gets shorter with each *confirmation*, which is the same
 accusation from another member. So a slow member cannot quickly declare others dead by itself.
 
+Each suspicion is a row of `pool.suspicions`, and a *ref* is a row's index plus one, or 0 for none.
+Once a suspicion has all the confirmations it wants, `CONFIRMED_BIT` is set in the member's view of
+the suspect, and further accusations are ignored before they get here (`is_news` in views.py).
+
 Source: memberlist suspicion.go at 1b4c746.
 """
 
@@ -15,7 +19,7 @@ OWNER, SUBJECT, LIST_LENGTH, CONFIRMATIONS, FIRST_ACCUSER = range(5)
 """A suspicion's row says who suspects whom, how long the owner's list was at the start, and how
 many confirmations came. The accusers follow: the first one, and then one per confirmation."""
 NEXT_FREE_REF = OWNER
-"""The free rows are chained through this column."""
+"""A free row has no owner, so that column holds the ref of the next free row."""
 
 
 @compiled
@@ -77,7 +81,7 @@ def drop_suspicion(pool: PoolArrays, member: int, subject: int) -> None:
 
 @compiled
 def _allocate_row(pool: PoolArrays) -> int:
-    """Return the index of the row that was freed last, or else of one that was never used."""
+    """Take the row that was freed last, or else one that was never used. Return its index."""
     usage = pool.usage[0]
     if usage.free_suspicion_ref:
         index = usage.free_suspicion_ref - 1

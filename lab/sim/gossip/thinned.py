@@ -1,4 +1,6 @@
-"""Simulates a gossip pool that is too large for an exact one, by keeping one name of every k.
+"""Simulates a gossip pool that is too large to simulate in full, by keeping one name of every k.
+
+A *name* is the number of a member's process, and k is the pool's `scale`.
 
 Names are interchangeable: each member is probed about once a second, whatever the size of the pool.
 So a pool of N names is treated as k pools of N / k, of which only one is simulated. Members probe
@@ -6,7 +8,7 @@ and accuse only within their own pool, while packets, push/pulls and joins have 
 messages of all. Everything that depends on the size of the pool uses the full size:
 
 1. Time-outs, transmissions and the push/pull's interval are those of the complete list, which has
-   1 + k (n - 1) names (allocation.py).
+   1 + k (n - 1) names if the simulated list has n (allocation.py).
 2. A kept name gets its turn in a packet as often as in the complete queue (broadcasts.py).
 3. A lap over the complete list, after which the dead are forgotten, takes k laps (probe.py).
 4. Reading messages and answering push/pulls take k times as long, and k newcomers join at a time
@@ -29,7 +31,7 @@ from lab.sim.gossip import script
 from lab.sim.gossip.pool import Actions, GossipPool, PoolSize, script_rows
 
 EXACT_POOL_MEMBERS_MAX = 2_500
-"""An exact pool starts with at most this many members, which leaves names for new ones."""
+"""A pool of up to this size is *exact*, or simulated in full. That leaves names for newcomers."""
 THINNED_POOL_MEMBERS = 500
 """Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a
 sampling error of at most 2.2 %."""
@@ -47,7 +49,7 @@ class ThinnedPool(GossipPool):
     Actions, `observer_log` and `packets_sent_by` use the names of the complete pool. Only the
     arrays have an *index* for each kept name.
 
-    After the seed members, the names form blocks of k. The first name of the first block is kept,
+    After the `SEED_MEMBERS`, the names form blocks of k. The first name of the first block is kept,
     the second of the next, and so on, so that the choice does not coincide with any other regular
     order. With k = 4, the kept names are 0, 1, 2, 3, 8, 13, 18, 19, 24 ...
     """
@@ -99,7 +101,6 @@ class ThinnedPool(GossipPool):
         return np.where(members < SEED_MEMBERS, members, SEED_MEMBERS + block)
 
     def _names_at(self, indices: NDArray[np.int64]) -> NDArray[np.int64]:
-        """Return the kept name at each of these indices."""
         block = indices - SEED_MEMBERS
         kept_in_block = SEED_MEMBERS + block * self.scale + block % self.scale
         return np.where(indices < SEED_MEMBERS, indices, kept_in_block)

@@ -1,9 +1,11 @@
 """Maintains what one member knows of the others.
 
-As in Consul, there are two layers. Memberlist has a view of each name, and the member list from
-which it takes the targets of probes and gossip. It forgets a dead member after a while. Serf, on
-top of it, hears only that a member is alive, has failed or has left. A simulation's results are
-counted at serf.
+A *name* is the number of a member. A *view* is what a member believes about another, the *subject*:
+a state and an *incarnation*, the subject's version number, packed into one integer (state.py).
+
+As in Consul, there are two layers. Memberlist has the views, and the list of names from which it
+takes the targets of probes and gossip. It forgets a dead member after a while. Serf, on top of it,
+hears only that a member is alive, has failed or has left. A simulation's results are counted there.
 """
 
 from lab.sim.compiled import compiled
@@ -47,7 +49,7 @@ def set_view(pool: PoolArrays, member: int, subject: int, state: int, incarnatio
 
 @compiled
 def is_news(view: int, kind: int, incarnation: int) -> bool:
-    """Return whether a message changes the receiver's view, or may confirm its suspicion.
+    """Return whether a message that claims the state `kind` changes or may confirm this view.
 
     Most messages do neither, because each update reaches each member a dozen times.
     """
@@ -79,6 +81,7 @@ def add_to_member_list(pool: PoolArrays, member: int, subject: int) -> None:
     length = pool.members[member].list_length
     position = random_below(pool, max(1, length))
 
+    # The name that had this position moves to the end.
     pool.member_lists[member, length] = pool.member_lists[member, position]
     pool.member_lists[member, position] = subject
     pool.members[member].list_length = length + 1
@@ -130,13 +133,13 @@ def notify_serf(pool: PoolArrays, member: int, subject: int, state: int) -> None
     elif state == DEAD:
         process.serf_failed += 1
 
-    _compare_with_truth(pool, member, subject, state)
+    _record_mistake_or_detection(pool, member, subject, state)
     if process.observer:
         _append_to_log(pool, member, subject, state)
 
 
 @compiled
-def _compare_with_truth(pool: PoolArrays, member: int, subject: int, state: int) -> None:
+def _record_mistake_or_detection(pool: PoolArrays, member: int, subject: int, state: int) -> None:
     """Count the member's mistake if the new state is wrong, or record when an end was detected."""
     subject_process = pool.members[subject]
     has_ended = subject_process.ended_ms != NONE
@@ -151,7 +154,6 @@ def _compare_with_truth(pool: PoolArrays, member: int, subject: int, state: int)
 
 @compiled
 def _append_to_log(pool: PoolArrays, observer: int, subject: int, state: int) -> None:
-    """Add a row to the observers' log, unless the log is full."""
     usage = pool.usage[0]
     if usage.log < len(pool.log):
         for column, value in enumerate((pool.clock[0].now_ms, observer, subject, state)):

@@ -15,11 +15,14 @@ WHEEL_MS = 1 << 19
 """The wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest
 suspicion lasts 111 s."""
 _SLOT_MASK = WHEEL_MS - 1
+"""The wheel's length is a power of two, so `time & _SLOT_MASK` is the time modulo that length."""
 _NOT_SET = 0
-"""A timer that is not in the wheel has this due time."""
+"""A timer that is not in the wheel has this due time, because the array of timers starts as zeros.
+So no timer can be due at time 0."""
 
 PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, FIRST_NACK_TIMER = range(5)
-"""A member has one timer of each kind. The nack of its relay r has FIRST_NACK_TIMER + r."""
+"""A member has one timer of each kind, and one for the nack of each relay of its probe (probe.py).
+That of relay r has the kind FIRST_NACK_TIMER + r."""
 TIMERS_PER_MEMBER = FIRST_NACK_TIMER + INDIRECT_NODES_MAX
 
 
@@ -43,6 +46,7 @@ def set_timer(pool: PoolArrays, number: int, due_ms: int) -> None:
     """
     cancel_timer(pool, number)
 
+    # Once this millisecond's timers have fired, its slot is not read again for a whole turn.
     clock = pool.clock[0]
     earliest_ms = clock.now_ms if clock.is_firing_timers else clock.now_ms + 1
     latest_ms = clock.now_ms + WHEEL_MS - 1
