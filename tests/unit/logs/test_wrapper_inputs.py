@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 import yaml
-from hypothesis import HealthCheck, given, settings
+from hypothesis import HealthCheck, example, given, settings
 from hypothesis import strategies as st
 
 from lab.core.errors import Refused
@@ -724,6 +724,7 @@ def test_what_cannot_be_resolved_is_refused(load, files, options, message):
         [None, "", "x", "/", "..", "\0", "*", 7, True, [], ["x"], [{}], {}, {"name": "x"}]
     ),
 )
+@example(kind=0, index=17, value="*")
 def test_loader_never_crashes_on_a_wrong_field(load, monkeypatch, kind, index, value):
     def stop(*_, **__):
         raise Refused("start a program")

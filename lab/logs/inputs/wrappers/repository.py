@@ -92,7 +92,7 @@ class Repository:
             # A repository also has templates and other files that are not valid YAML.
             with contextlib.suppress(Refused):
                 file = read_text_file(path, str(path))
-                if name in file.text and re.search(rf"kind\W+{kind}\b", file.text):
+                if name in file.text and re.search(rf"kind\W+{re.escape(kind)}\b", file.text):
                     yield from ((path, item) for item in objects_in(file))
 
 
