@@ -1,11 +1,8 @@
 """Provides the real lab for the cluster tests. Each test asks for the state that it needs, so that it can run alone.
 
 With `KEEP_LAB=1`, the session uses a lab that is already running, and does not remove it at the end.
-`MACHINE_BEFORE_FILE` can then name a file with the output of `python -m tests.cluster.machine` from
-before that lab's start. Without it, a test that needs this state first removes the lab.
 """
 
-import json
 import os
 from collections.abc import Callable, Iterator
 from pathlib import Path
@@ -42,8 +39,6 @@ def fresh_lab(request: pytest.FixtureRequest) -> Iterator[None]:
 @pytest.fixture(scope="session")
 def before() -> dict[str, object]:
     """Return the state of the machine without the lab."""
-    if recorded := os.environ.get("MACHINE_BEFORE_FILE"):
-        return dict(json.loads(Path(recorded).read_text(encoding="utf-8")))
     lab("down")
     return machine()
 

@@ -20,12 +20,8 @@ fi
 codes=($RUN_CODES)
 exit "${codes[$(grep -c ^run calls) - 1]}"
 """
-FAKE_PYTHON = """#!/usr/bin/env bash
-echo "record the machine" >>calls
-echo untouched
-"""
 FAKE_PYTEST = """#!/usr/bin/env bash
-echo "tests with KEEP_LAB=$KEEP_LAB and an $(cat "$MACHINE_BEFORE_FILE") machine" >>calls
+echo "cluster tests" >>calls
 exit "${TESTS_CODE:-0}"
 """
 FAKE_CHECK = """
@@ -33,7 +29,7 @@ check:
 	@echo check >>calls; exit $${CHECK_CODE:-0}
 """
 CASCADE = "run cascade --stop-early"
-CLUSTER_TESTS = "tests with KEEP_LAB=1 and an untouched machine"
+CLUSTER_TESTS = "cluster tests"
 
 
 class Checkout:
@@ -50,7 +46,7 @@ class Checkout:
             self.write(name, "")
         for name in (".venv/.runtime", ".venv/.ready"):
             self.write(name, "")
-        for name, text in (("lab", FAKE_LAB), ("python", FAKE_PYTHON), ("pytest", FAKE_PYTEST)):
+        for name, text in (("lab", FAKE_LAB), ("pytest", FAKE_PYTEST)):
             self.write(f".venv/bin/{name}", text)
 
     def write(self, name, text):
@@ -113,9 +109,9 @@ def test_a_failed_installation_is_not_taken_for_a_run_without_a_verdict(checkout
     assert checkout.calls == ["install"]
 
 
-def test_the_cluster_tests_use_the_lab_of_the_collapse(checkout):
+def test_the_cluster_tests_follow_the_collapse(checkout):
     assert checkout.run("run", RUN_CODES="0") == 0
-    assert checkout.calls == ["check", "down", "record the machine", CASCADE, CLUSTER_TESTS, "down"]
+    assert checkout.calls == ["check", CASCADE, CLUSTER_TESTS, "down"]
 
 
 @pytest.mark.parametrize(
@@ -139,4 +135,4 @@ def test_after_ctrl_c_the_run_heals_and_is_not_repeated(checkout):
         process.communicate(timeout=20)
 
     assert process.returncode == 4
-    assert checkout.calls[-4:] == ["record the machine", CASCADE, "healed", "down"]
+    assert checkout.calls == ["check", CASCADE, "healed", "down"]
