@@ -96,7 +96,7 @@ class NodeContainer:
 
 @dataclass(frozen=True, slots=True)
 class _KindContainer:
-    """Holds a container of a kind cluster, which may be the lab's or somebody else's.
+    """Holds a container of a kind cluster, which may belong to the lab or not.
 
     Args:
         entry: the container in the engine's list.
@@ -388,7 +388,7 @@ class Docker:
         """Create the lab's network unless there is one, and return its name.
 
         Raises:
-            Refused: somebody else's network has the name that a new one would get.
+            Refused: a foreign network has the name that a new one would get.
         """
         tried = f"make the network {NETWORK}"
         with _translate_errors(tried):

@@ -2,7 +2,7 @@
 
 The sweep or the edge search decides which run comes next. `ContainerRunner` makes sure that all
 runs get the same files and images. It also lets a run *follow* an earlier one: the nodes' CPU caps
-are then derived from that run, and not *sized* anew from the nodes' use (see `shared_caps.py`).
+are then derived from that run, and not *sized* again from the nodes' use (see `shared_caps.py`).
 """
 
 from collections.abc import Sequence

@@ -80,7 +80,7 @@ def _short_periods_s(sent_s: Sequence[float], rate_per_s: float) -> list[Period]
     """Return the periods in which requests at these moments fell too far behind the rate.
 
     The lag grows with the time that passes, and each request takes one interval off it. That finds
-    a pause as well as a low rate. The count starts anew once the lag is gone or has been reported.
+    a pause as well as a low rate. The count restarts once the lag is gone or has been reported.
     """
     interval_s = 1 / rate_per_s
     since_s = sent_s[0]

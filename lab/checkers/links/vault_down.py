@@ -83,7 +83,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _seconds_without_active_instance(health_checks: Series) -> list[Sample]:
-    """Return the silence at each check. It starts anew after a gap, in which nothing is known."""
+    """Return the silence at each check. It restarts after a gap, in which nothing is known."""
     stretches: list[list[Sample]] = []
     for health in health_checks:
         if health.reason_code == ReasonCode.PROBE_FAILED:
