@@ -26,8 +26,8 @@ BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
 """Older studies have digests of whole files. For the lab's own files, this file maps each such
 digest to the digest without comments."""
 
-EQUAL_SIMULATOR_DIGESTS = ("1b88ee0eff808eff", "61f12f4a493edc99")
-"""The simulators of the commits 04209df7 and 3a307327 give the same events as today's
+EQUAL_SIMULATOR_DIGESTS = ("1b88ee0eff808eff", "61f12f4a493edc99", "21e55d03190bb637")
+"""The simulators of the commits 04209df7, 3a307327 and 8f63a130 give the same events as today's
 (tests/sim/test_released.py), so a study that began with one of them continues."""
 
 FORMER_SIMULATOR_DIGESTS = ("0d7c2cc2e35129ad", "1fda437af4148b2d", "aeca13d6bc6835af")
