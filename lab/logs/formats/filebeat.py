@@ -18,19 +18,10 @@ from lab.logs.formats.filebeat_conditions import condition_test
 from lab.logs.formats.format import Format
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import InputFilters
-from lab.logs.formats.text import (
-    Text,
-    listed,
-    located,
-    mistake,
-    section,
-    sections,
-    where,
-    yaml_config,
-    yaml_tree,
-)
+from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
+from lab.logs.formats.yaml_files import yaml_config, yaml_tree
 
 OVERRIDE = "-E"
 DATA_OPTIONS = ("--path.data", "-path.data")

@@ -25,10 +25,10 @@ from lab.logs.formats.text import (
     section,
     sections,
     split_first_word,
-    yaml_config,
 )
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
+from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.topics import patterns_overlap
 
 LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")

@@ -19,19 +19,10 @@ from lab.logs.formats.otel_removed import removed_component_warnings
 from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.pod_rules import PodTest, any_of
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import (
-    Text,
-    TextFile,
-    listed,
-    mistake,
-    section,
-    sections,
-    strings,
-    where,
-    yaml_config,
-)
+from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, strings, where
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
+from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.topics import lines_of_files
 
 _LOCAL_EXPORTERS = ("debug", "logging", "nop", "file")

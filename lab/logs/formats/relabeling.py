@@ -23,16 +23,8 @@ from lab.logs.formats.pod_rules import (
     compiled,
     with_underscores,
 )
-from lab.logs.formats.text import (
-    Text,
-    TextFile,
-    listed,
-    section,
-    sections,
-    strings,
-    where,
-    yaml_tree,
-)
+from lab.logs.formats.text import Text, TextFile, listed, section, sections, strings, where
+from lab.logs.formats.yaml_files import yaml_tree
 from lab.logs.writer_pods import WriterPods
 
 _Rule = Mapping[str, Any]

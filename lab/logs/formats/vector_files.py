@@ -8,7 +8,8 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.formats.reader import Reader
-from lab.logs.formats.text import Text, TextFile, located, pasting_mistake, yaml_config
+from lab.logs.formats.text import Text, TextFile, located
+from lab.logs.formats.yaml_files import pasting_mistake, yaml_config
 
 _SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")

@@ -19,7 +19,8 @@ from typing import Any
 from lab.adapters import shell
 from lab.core.errors import Refused, Unavailable
 from lab.logs.deployment import redact
-from lab.logs.formats.text import TextFile, decode, section, strings, yaml_config, yaml_documents
+from lab.logs.formats.text import TextFile, decode, section, strings
+from lab.logs.formats.yaml_files import yaml_config, yaml_documents
 from lab.logs.inputs import overlay
 from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.logs.inputs.draft import dns_label

@@ -20,7 +20,8 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.table import FORMATS, formats_of_config
-from lab.logs.formats.text import TextFile, section, yaml_tree
+from lab.logs.formats.text import TextFile, section
+from lab.logs.formats.yaml_files import yaml_tree
 from lab.logs.inputs import other_languages
 from lab.logs.inputs.chart import chart_content, chart_name
 from lab.logs.inputs.config import wrap_config

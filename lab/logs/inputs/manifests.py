@@ -15,7 +15,8 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import InputKind, Object
-from lab.logs.formats.text import TextFile, decode, listed, section, yaml_documents
+from lab.logs.formats.text import TextFile, decode, listed, section
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs import overlay
 from lab.logs.inputs.draft import Draft, dns_label, identity, title
 from lab.logs.inputs.shapes import check_shape

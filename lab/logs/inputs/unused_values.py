@@ -9,7 +9,8 @@ import difflib
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from lab.logs.formats.text import TextFile, section, where, yaml_config
+from lab.logs.formats.text import TextFile, section, where
+from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.inputs.chart import default_values
 from lab.logs.inputs.release import Release
 

@@ -9,7 +9,8 @@ import shlex
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.text import TextFile, listed, section, yaml_documents
+from lab.logs.formats.text import TextFile, listed, section
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs.chart import without_login
 
 FLEET_NAMES = ("fleet.yaml", "fleet.yml")

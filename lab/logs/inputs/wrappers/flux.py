@@ -10,7 +10,8 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
-from lab.logs.formats.text import TextFile, decode, section, yaml_config
+from lab.logs.formats.text import TextFile, decode, section
+from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.inputs.chart import inline_values, possible_secrets
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
 from lab.logs.inputs.manifests import YAML_SUFFIXES, read_text_file, shown_path

@@ -15,7 +15,8 @@ from typing import Any, Literal
 
 from lab.adapters import shell
 from lab.core.errors import Refused
-from lab.logs.formats.text import TextFile, listed, section, sections, strings, yaml_documents
+from lab.logs.formats.text import TextFile, listed, section, sections, strings
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs import chart as charts
 from lab.logs.inputs import manifests, overlay
 from lab.logs.inputs.manifests import read_text_file, shown_path

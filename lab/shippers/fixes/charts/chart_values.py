@@ -14,8 +14,9 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.text import section, yaml_documents
+from lab.logs.formats.text import section
 from lab.logs.formats.tree import KeyPath
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs.chart import local_chart, render
 from lab.logs.inputs.manifests import objects_in, read_text_file
 from lab.logs.inputs.release import Release

@@ -12,8 +12,9 @@ from typing import Any
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
-from lab.logs.formats.text import TextFile, decode, section, sections, strings, yaml_documents
+from lab.logs.formats.text import TextFile, decode, section, sections, strings
 from lab.logs.formats.tree import KeyPath
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs.detect import chart_reference
 from lab.logs.inputs.manifests import (
     KUSTOMIZATION_NAMES,

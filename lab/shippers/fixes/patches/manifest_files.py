@@ -14,8 +14,9 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
-from lab.logs.formats.text import TextFile, listed, section, yaml_documents
+from lab.logs.formats.text import TextFile, listed, section
 from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs.draft import text_field, title
 from lab.shippers.fixes.changes import Changes, FindDifferences, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig

@@ -10,8 +10,9 @@ from collections.abc import Sequence
 from typing import Any
 
 from lab.logs.formats.fluent_bit import FLUENT_BIT, snake_case
-from lab.logs.formats.text import TextFile, listed, yaml_tree
+from lab.logs.formats.text import TextFile, listed
 from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.logs.formats.yaml_files import yaml_tree
 from lab.shippers.fixes.text.classic_sections import (
     is_classic,
     parse_classic,
