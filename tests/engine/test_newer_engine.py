@@ -12,6 +12,7 @@ from lab.adapters import shell
 from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.clock import SystemClock
 from lab.adapters.docker import Docker
+from lab.clusters.kind import engine
 from lab.core.paths import project
 
 pytestmark = pytest.mark.cluster
@@ -85,6 +86,8 @@ def newer(tmp_path_factory):
         ),
     ):
         yield docker, line
+    # While the engine's empty cgroup exists, `make test-systemd` cannot move the controllers.
+    engine._remove_cgroup(engine.PARENT_CGROUP)
     assert str(place) not in Path("/proc/self/mounts").read_text()
     shutil.rmtree(place)
 
