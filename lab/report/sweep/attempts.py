@@ -42,24 +42,24 @@ class Attempt:
     simulation: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def completed(self) -> Verdict | None:
+    def completed_verdict(self) -> Verdict | None:
         """Return the verdict if the attempt ran to its end."""
         if self.verdict and self.verdict.status == "completed":
             return self.verdict
         return None
 
     @property
-    def counted(self) -> Verdict | None:
+    def counted_verdict(self) -> Verdict | None:
         """Return the verdict if it counts in a sweep.
 
         A failure that no doubt explains counts, even if other results of the run are in doubt.
         """
-        return self.completed if self.outcome in ("held", "deviated") else None
+        return self.completed_verdict if self.outcome in ("held", "deviated") else None
 
     @property
     def outcome(self) -> str:
         """Return held, deviated, unknown or unfinished."""
-        return self.completed.verdict if self.completed else "unfinished"
+        return self.completed_verdict.verdict if self.completed_verdict else "unfinished"
 
     @property
     def is_left_out(self) -> bool:
@@ -72,7 +72,8 @@ class Attempt:
     @property
     def is_settled(self) -> bool:
         """Return whether the attempt ran to its end, and a sweep has no reason to repeat it."""
-        return self.completed is not None and not must_be_repeated(self.completed)
+        verdict = self.completed_verdict
+        return verdict is not None and not must_be_repeated(verdict)
 
     @property
     def saw_lost_nodes(self) -> bool:
@@ -107,7 +108,7 @@ class Attempt:
         for limit in self.limits_seen_broken:
             breach = f'the limit "{limit.name}" was broken'
             parts.append(_mark_if_doubted(breach, limit.status))
-        if self.verdict.doubts or not self.counted:
+        if self.verdict.doubts or not self.counted_verdict:
             parts += self.verdict.reasons[:1]
         return "; ".join(parts)
 
@@ -130,7 +131,8 @@ def completed_verdicts(attempts: AttemptsByVariant) -> dict[tuple[str, ...], lis
     """Return the verdicts of each variant's completed attempts, including the unknown ones."""
     verdicts = {}
     for values, variant in attempts.items():
-        verdicts[values] = [attempt.completed for attempt in variant if attempt.completed]
+        candidates = [attempt.completed_verdict for attempt in variant]
+        verdicts[values] = [verdict for verdict in candidates if verdict]
     return verdicts
 
 

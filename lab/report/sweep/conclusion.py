@@ -113,7 +113,7 @@ def _held_by_round(attempts: Sequence[Attempt], *, if_left_out: bool) -> list[li
     for attempt in attempts:
         if attempt.is_left_out:
             rounds.setdefault(attempt.round, []).append(if_left_out)
-        elif attempt.counted:
+        elif attempt.counted_verdict:
             rounds.setdefault(attempt.round, []).append(attempt.outcome == "held")
     return list(rounds.values())
 
@@ -127,7 +127,7 @@ def _remarks(variants: Mapping[str, Sequence[Attempt]]) -> list[str]:
         left_out_count += sum(attempt.is_left_out for attempt in attempts)
 
         held = [attempt for attempt in attempts if attempt.outcome == "held"]
-        verdicts = [attempt.counted for attempt in held if attempt.counted]
+        verdicts = [attempt.counted_verdict for attempt in held if attempt.counted_verdict]
         if any(has_growing_backlog(verdict) for verdict in verdicts):
             with_growing_backlog.append(name)
         if any(has_broken_limit(verdict) for verdict in verdicts):

@@ -106,7 +106,7 @@ def render_page(
 
 
 def _count_uncounted(attempts: Sequence[Attempt]) -> int:
-    return sum(not attempt.counted for attempt in attempts)
+    return sum(not attempt.counted_verdict for attempt in attempts)
 
 
 def _matrix_row(
@@ -159,7 +159,7 @@ def lay_out_plot(figure: Figure, attempts: AttemptsByVariant) -> dict[str, Any] 
 def _plotted_runs(figure: Figure, attempts: Sequence[Attempt]) -> list[_PlottedRun]:
     runs = []
     for attempt in attempts:
-        value = figure.of(attempt.counted) if attempt.counted else None
+        value = figure.of(attempt.counted_verdict) if attempt.counted_verdict else None
         if value is not None:
             runs.append(_PlottedRun(attempt, value))
     return runs

@@ -74,7 +74,7 @@ def csv_columns(sizing: RunSizing) -> dict[str, str]:
 
 
 def _counted_sizings(attempts: Sequence[Attempt]) -> list[RunSizing]:
-    return [attempt.sizing for attempt in attempts if attempt.counted]
+    return [attempt.sizing for attempt in attempts if attempt.counted_verdict]
 
 
 def _describe_caps(sizings: Sequence[RunSizing]) -> str:

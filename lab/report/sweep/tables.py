@@ -66,9 +66,9 @@ def _verdicts_from_steady_end(attempts: Sequence[Attempt]) -> list[Verdict]:
     """Return the completed verdicts, with their links timed from the end of the steady phase."""
     verdicts = []
     for attempt in attempts:
-        if attempt.completed:
+        if attempt.completed_verdict:
             steady_end_s = attempt.sizing.get("steady_end_s", 0.0)
-            verdicts.append(link_table.shift_link_times(attempt.completed, steady_end_s))
+            verdicts.append(link_table.shift_link_times(attempt.completed_verdict, steady_end_s))
     return verdicts
 
 
@@ -96,8 +96,8 @@ def render_csv(
 
             row = dict(zip(fields, values, strict=True))
             row |= {**attempt.simulation, "attempt": attempt.name, "result": attempt.describe()}
-            if attempt.counted:
-                row |= figures | _appended_columns(attempt.counted)
+            if attempt.counted_verdict:
+                row |= figures | _appended_columns(attempt.counted_verdict)
             else:
                 # The figures stay empty, so that a spreadsheet cannot count them.
                 row["verdict"] = "unknown"
@@ -114,7 +114,7 @@ def render_csv(
 
 
 def _figure_columns(attempt: Attempt, *, simulated: bool) -> dict[str, str]:
-    verdict = attempt.completed
+    verdict = attempt.completed_verdict
     if verdict is None:
         return {}
 

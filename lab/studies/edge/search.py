@@ -312,7 +312,7 @@ def _read_unfinished_attempts(spec: SearchSpec, study: Study, arm: Variant) -> l
         if _is_run_of(spec, arm, name, value):
             number = _run_number(name)
             attempts = read_attempts(study.folder / name, f"run {number}", number)
-            aborted = [attempt for attempt in attempts if not attempt.completed]
+            aborted = [attempt for attempt in attempts if not attempt.completed_verdict]
             unfinished += [SearchAttempt(value, attempt) for attempt in aborted]
     return unfinished
 

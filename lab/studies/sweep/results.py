@@ -86,7 +86,7 @@ def _render_junit(study: Study, attempts: AttemptsByVariant) -> bytes:
 
 def _junit_outcome(attempt: Attempt, *, was_repeated: bool) -> Outcome:
     """Judge an attempt. One without a result is an error only if no later attempt replaced it."""
-    verdict = attempt.completed
+    verdict = attempt.completed_verdict
     if verdict is None or verdict.is_inconclusive:
         return "skipped" if was_repeated else "error"
     return "passed" if verdict.as_expected else "failure"
