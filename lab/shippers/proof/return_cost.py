@@ -39,10 +39,16 @@ class ReturnCost:
     lines_per_s: float | None
 
     def burst_s(self, rate_bytes_per_s: float) -> float | None:
-        """Return the time to catch up after `OUTAGE_S`, or None without a high enough speed."""
-        new_per_s = rate_bytes_per_s / LINE_BYTES
-        spare_per_s = (self.lines_per_s or 0.0) - new_per_s
-        return OUTAGE_S * new_per_s / spare_per_s if spare_per_s > 0 else None
+        """Return how long the shipper needs for the backlog of an outage of `OUTAGE_S`.
+
+        Return None if its speed is unknown, or if it cannot outpace the newly written lines.
+        """
+        written_lines_per_s = rate_bytes_per_s / LINE_BYTES
+        if self.lines_per_s is None or self.lines_per_s <= written_lines_per_s:
+            return None
+
+        backlog_lines = OUTAGE_S * written_lines_per_s
+        return backlog_lines / (self.lines_per_s - written_lines_per_s)
 
 
 def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost | None:
