@@ -19,9 +19,10 @@ from lab.core.series_types import Need
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import runtime_for
 from lab.logs.accounting import account_for_lines
-from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.arrivals import LineArrivals
 from lab.logs.counter import count_acknowledged, count_arrived
 from lab.logs.deployment import Deployment
+from lab.logs.follower import TopicFollower
 from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S, nothing_delivered_error, nothing_shipped_error
 from lab.logs.table import DEFAULT_SHIPPER, DEPLOYED_SHIPPER, OWN_SHIPPER
 from lab.logs.tally import parse_tallies

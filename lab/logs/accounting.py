@@ -1,17 +1,17 @@
 """Accounts for every log line of an experiment.
 
 Each line has its pod's name and a sequence number, so a missing line is noticed. The pod's *tally*
-says how many lines were written, and the *arrivals* say which of them are in Kafka. `arrivals.seen`
-has a byte for each number, which is 1 if that line has arrived; index 0 is unused and always 1:
+says how many lines were written, and the *arrivals* say which of them are in Kafka. The counts
+always add up:
 
     written = delivered + backlog + dropped + gone_with_pod + unaccounted + filtered
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import astuple, dataclass, replace
 from itertools import pairwise
 
-from lab.logs.arrivals import LineArrivals
+from lab.logs.arrivals import ARRIVED, MISSING, Checkpoint, LineArrivals
 from lab.logs.filtering import Baseline
 from lab.logs.tally import Tally
 
@@ -21,28 +21,16 @@ FILTER_GAPS_MIN = 5
 
 @dataclass(slots=True)
 class LineCounts:
-    """Says where the log lines went.
+    """Says where the log lines went."""
 
-    Args:
-        written: the lines that the app wrote, also those that it was killed too early to count.
-        delivered: the distinct lines in the topic.
-        backlog: the lines of running pods that may still arrive.
-        dropped: the lines of running pods that the shipper skipped: only later lines arrived.
-        gone_with_pod: the undelivered lines of deleted pods.
-        unaccounted: the lines that are not in the topic although a tally says that Kafka
-            acknowledged them, which is a defect.
-        duplicates: the lines that were delivered again. They are not part of the sum.
-        filtered: an estimate of the lines that the shipper leaves out on purpose, as by sampling.
-    """
-
-    written: int = 0
-    delivered: int = 0
-    backlog: int = 0
-    dropped: int = 0
-    gone_with_pod: int = 0
-    unaccounted: int = 0
-    duplicates: int = 0
-    filtered: int = 0
+    written: int = 0  # This includes lines that the app was killed too early to count.
+    delivered: int = 0  # Distinct lines in the topic.
+    backlog: int = 0  # Lines of running pods that may still arrive.
+    dropped: int = 0  # Lines of running pods that the shipper skipped: only later lines arrived.
+    gone_with_pod: int = 0  # Undelivered lines of deleted pods.
+    unaccounted: int = 0  # Acknowledged by Kafka but not in the topic, which is a defect.
+    duplicates: int = 0  # Lines that were delivered again. They are not part of the sum.
+    filtered: int = 0  # An estimate of the lines that the shipper drops on purpose, as by sampling.
 
 
 def account_for_lines(
@@ -66,18 +54,17 @@ def account_for_lines(
     total = LineCounts(duplicates=arrivals.duplicates)
     for pod in tallies.keys() | arrivals.seen.keys():
         tally = tallies.get(pod)
-        seen = arrivals.seen.get(pod, bytearray(b"\1"))
-
         written = max(tally.written_lines if tally else 0, arrivals.highest_number(pod))
         acknowledged = min(tally.shipped_lines, written) if tally and acks else 0
-        unaccounted = acknowledged - seen.count(1, 1, acknowledged + 1)
+        unaccounted = acknowledged - arrivals.count_between(pod, first=1, last=acknowledged)
+
         total.written += written
         total.delivered += arrivals.distinct[pod]
         total.unaccounted += unaccounted
 
         missing = written - arrivals.distinct[pod] - unaccounted
         if pod in running:
-            dropped = seen.count(0, acknowledged + 1) if settled else 0
+            dropped = arrivals.count_skipped(pod, after=acknowledged) if settled else 0
             total.dropped += dropped
             total.backlog += missing - dropped
         else:
@@ -86,21 +73,23 @@ def account_for_lines(
 
 
 def steady_baseline(arrivals: LineArrivals, written: Mapping[str, int]) -> Baseline:
-    """Return what the shipper left out before the fault, from each pod's first arrived line on.
+    """Measure the share of lines that the shipper left out on purpose before the fault.
 
-    `written` has the number of lines that each pod had written by then.
+    `written` has the number of lines that each pod had written by then. Lines before a pod's first
+    delivered line are ignored.
     """
     spans = []
     for pod, seen in arrivals.seen.items():
-        first_arrived = seen.find(1, 1)
+        first_arrived = seen.find(ARRIVED, 1)
         if first_arrived > 0:
             spans.append(seen[first_arrived : written.get(pod, 0) + 1])
 
-    # A gap ends where an arrived line (1) follows a missing one (0).
-    gaps = sum(span.count(b"\0\1") for span in spans)
-    if gaps < FILTER_GAPS_MIN:
+    end_of_gap = bytes([MISSING, ARRIVED])
+    if sum(span.count(end_of_gap) for span in spans) < FILTER_GAPS_MIN:
         return Baseline()
-    return Baseline(written=sum(map(len, spans)), missing=sum(span.count(0) for span in spans))
+
+    missing = sum(span.count(MISSING) for span in spans)
+    return Baseline(written=sum(map(len, spans)), missing=missing)
 
 
 def without_filtered(lines: LineCounts, baseline: Baseline) -> LineCounts:
@@ -121,31 +110,40 @@ def without_filtered(lines: LineCounts, baseline: Baseline) -> LineCounts:
     )
 
 
+@dataclass(slots=True)
+class _LossyPeriod:
+    begin_ago_s: float
+    end_ago_s: float
+    missing_share: float
+
+    def continues(self, earlier: "_LossyPeriod") -> bool:
+        return self.begin_ago_s == earlier.end_ago_s and self.missing_share == earlier.missing_share
+
+
 def missing_periods(
-    arrivals: LineArrivals, checkpoints: Sequence[tuple[float, Mapping[str, int]]], now_s: float
+    arrivals: LineArrivals, checkpoints: Sequence[Checkpoint], now_s: float
 ) -> list[list[float]]:
     """Return the periods in which the missing lines were written.
 
     `[[30.0, 24.0, 0.5]]` means that half of the lines from 30 s to 24 s before now are missing.
     Adjacent periods with the same share are merged.
     """
-    periods: list[list[float]] = []
-    for (begin_s, before), (end_s, after) in pairwise(checkpoints):
+    periods: list[_LossyPeriod] = []
+    for (begin_s, written_before), (end_s, written_after) in pairwise(checkpoints):
         written = arrived = 0
-        for pod, last in after.items():
-            first = before.get(pod, 0) + 1
-            written += last + 1 - first
-            arrived += arrivals.seen.get(pod, bytearray()).count(1, first, last + 1)
+        for pod, last in written_after.items():
+            previous = written_before.get(pod, 0)
+            written += last - previous
+            arrived += arrivals.count_between(pod, first=previous + 1, last=last)
 
         missing = written - arrived
         if written <= 0 or not missing:
             continue
 
-        begin_ago_s = round(now_s - begin_s, 1)
-        end_ago_s = round(now_s - end_s, 1)
         share = max(0.1, round(missing / written, 1))  # A small loss must not be rounded to 0.
-        if periods and periods[-1][1:] == [begin_ago_s, share]:
-            periods[-1][1] = end_ago_s
+        period = _LossyPeriod(round(now_s - begin_s, 1), round(now_s - end_s, 1), share)
+        if periods and period.continues(periods[-1]):
+            periods[-1].end_ago_s = period.end_ago_s
         else:
-            periods.append([begin_ago_s, end_ago_s, share])
-    return periods
+            periods.append(period)
+    return [list(astuple(period)) for period in periods]

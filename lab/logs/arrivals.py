@@ -2,19 +2,15 @@
 
 Every line of the lab's pods has an id such as `line:app-1:42:`, with its pod and sequence number.
 `LineArrivals` searches the raw bytes of the records for these ids, so the shipper's format does
-not matter. `TopicFollower` feeds it from the shippers' Kafka topics.
+not matter. `lab.logs.follower` feeds it from the shippers' Kafka topics.
 """
 
 import re
-import threading
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 
-from lab.adapters.kafka_topic import Batch, Cursor, Partition, TopicReader
-from lab.core.clock import Clock
-from lab.core.errors import Unavailable
-from lab.logs.table import Shipper
+from lab.adapters.kafka_topic import Batch, Cursor, Partition
 
 LINE_ID_PATTERN = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
 """The message of each line starts with its pod and sequence number (images/workload/app.py).
@@ -25,11 +21,12 @@ of fields.
 LINE_START_PATTERN = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
 """A logger that drops the message can still be counted if it keeps the start of the line."""
 
+# The lines of a shipper test (scenarios/writer.py) group their digits, as in `line:app-1:12_345:`.
 _GROUPED_NUMBER = rb"([0-9]{1,9}(?:_[0-9]{3}){0,2})"
 _GROUPED_ID = rb"line:([a-z0-9.-]{1,253}):" + _GROUPED_NUMBER + b":"
 SIZED_LINE_PATTERN = re.compile(_GROUPED_ID + b"(?:" + _GROUPED_NUMBER + rb":([a-z ,]*\.)?)?")
 """In a shipper test, the id is followed by the length of the remaining text, which ends with a full
-stop (scenarios/writer.py)."""
+stop: `line:app-1:42:8:one two.`"""
 JOINED_LINE_PATTERN = re.compile(
     rb'"\}(?:\\{1,4}[nr]|\s){0,4}'  # The previous line ends.
     rb"(?:[0-9][0-9TZ:.+-]{18,40} stdout F )?"  # The container runtime's prefix may follow.
@@ -38,15 +35,18 @@ JOINED_LINE_PATTERN = re.compile(
 """A joined line directly follows another in one text, with or without JSON's escapes."""
 
 UNREADABLE_SAMPLE_BYTES = 400
-CHECKPOINT_INTERVAL_S = 3.0
-"""The time at which a lost line was written is known to this precision."""
 UNCOUNTED_LINES_MAX = 1_000_000
 """An id further beyond a pod's last count is false: pods write at most 50,000 lines a second."""
 UNEXPECTED_IDS_MAX = 200_000
 """Ids of unknown pods are kept, because a new pod's lines can arrive before `expect` names it."""
 
-_Line = tuple[tuple[bytes, bytes], bool]
-"""A line is `((pod, number), is_whole)`. It is a plain tuple, because there can be millions."""
+MISSING = 0
+ARRIVED = 1
+
+Checkpoint = tuple[float, Mapping[str, int]]
+"""A checkpoint is a time in seconds, and the number of lines that each pod had written by then."""
+_Line = tuple[bytes, bytes, bool]
+"""A line is `(pod, number, is_whole)`. It is a plain tuple, because there can be millions."""
 
 
 class LineArrivals:
@@ -60,8 +60,8 @@ class LineArrivals:
         sized: whether the lines state their length, so that a cut line can be recognised.
 
     Attributes:
-        seen: for each pod, a 1 at the sequence number of each line that arrived, up to the highest.
-            Index 0 is unused and always 1, so the bytes 1, 1, 0, 1 mean that line 2 is missing.
+        seen: for each pod, `ARRIVED` or `MISSING` at each sequence number up to the highest. Index
+            0 is unused and always `ARRIVED`, so the bytes 1, 1, 0, 1 mean that line 2 is missing.
         distinct: the number of different lines of each pod.
         repeated: the number of each pod's lines that arrived again.
         cut: the sequence numbers of each pod's lines that have only arrived in part.
@@ -97,7 +97,15 @@ class LineArrivals:
 
     def highest_number(self, pod: str) -> int:
         """Return the highest sequence number of this pod that arrived, or 0."""
-        return len(self.seen.get(pod, b"\1")) - 1
+        return len(self.seen[pod]) - 1 if pod in self.seen else 0
+
+    def count_between(self, pod: str, *, first: int, last: int) -> int:
+        """Return how many of a pod's lines from `first` to `last`, inclusive, have arrived."""
+        return self.seen.get(pod, b"").count(ARRIVED, first, last + 1)
+
+    def count_skipped(self, pod: str, *, after: int = 0) -> int:
+        """Return how many of a pod's lines are missing although a later line has arrived."""
+        return self.seen.get(pod, b"").count(MISSING, after + 1)
 
     def unread_lines(self) -> int:
         """Estimate the lines that are in the topics but not counted yet.
@@ -142,19 +150,22 @@ class LineArrivals:
         if len(lines) <= batch.records:
             return lines
 
-        # A record may have its line twice. `line[0][0]` is the pod.
-        expected = [line for line in lines if line[0][0] in self._written]
-        unexpected = [line for line in lines if line[0][0] not in self._written]
+        expected: list[_Line] = []
+        unexpected: list[_Line] = []
+        for line in lines:
+            pod, _, _ = line
+            if pod in self._written:
+                expected.append(line)
+            else:
+                unexpected.append(line)
         return _merge_copies(expected, batch.records) + _merge_copies(unexpected, batch.records)
 
     def _find_unsized_lines(self, payload: bytes) -> list[_Line]:
         """Find the lines by their ids or, if no id names an expected pod, by their starts."""
-        by_id = [(line_id, True) for line_id in LINE_ID_PATTERN.findall(payload)]
-        if any(pod in self._written for (pod, _), _ in by_id):
-            return by_id
-
-        by_start = [(line_id, True) for line_id in LINE_START_PATTERN.findall(payload)]
-        return by_start or by_id
+        ids = LINE_ID_PATTERN.findall(payload)
+        if not any(pod in self._written for pod, _ in ids):
+            ids = LINE_START_PATTERN.findall(payload) or ids
+        return [(pod, number, True) for pod, number in ids]
 
     def _note_joined_lines(self, payload: bytes) -> None:
         for pod, number in JOINED_LINE_PATTERN.findall(payload):
@@ -166,11 +177,11 @@ class LineArrivals:
         gaps_before = self._count_gaps()
 
         by_pod: defaultdict[bytes, list[tuple[int, bool]]] = defaultdict(list)
-        for (pod, number), is_whole in lines:
+        for pod, number, is_whole in lines:
             if pod in self._written:
                 by_pod[pod].append((int(number), is_whole))
             else:
-                self._unexpected.append(((pod, number), is_whole))
+                self._unexpected.append((pod, number, is_whole))
 
         for pod, arrived in by_pod.items():
             highest_known = max(self._written[pod], self.highest_number(pod.decode()))
@@ -186,16 +197,16 @@ class LineArrivals:
 
     def _mark_arrived(self, pod: str, lines: list[tuple[int, bool]]) -> None:
         """Record the arrival of a pod's lines, each given as `(number, is_whole)`."""
-        seen = self.seen.setdefault(pod, bytearray(b"\1"))
+        seen = self.seen.setdefault(pod, bytearray([ARRIVED]))
         cut = self.cut[pod]
         highest, _ = max(lines)
-        seen.extend(bytes(max(0, highest + 1 - len(seen))))
+        seen += bytes([MISSING]) * (highest - self.highest_number(pod))
 
         new_lines = 0
         for number, is_whole in lines:
-            if not seen[number]:
+            if seen[number] == MISSING:
                 new_lines += 1
-                seen[number] = 1
+                seen[number] = ARRIVED
                 if not is_whole:
                     cut.add(number)
             elif is_whole:
@@ -211,7 +222,7 @@ class LineArrivals:
 def _find_sized_lines(payload: bytes) -> list[_Line]:
     """Find the lines of a shipper test. A line is whole if its text has the stated length."""
     return [
-        ((pod, number), bool(size) and len(text) == int(size))
+        (pod, number, bool(size) and len(text) == int(size))
         for pod, number, size, text in SIZED_LINE_PATTERN.findall(payload)
     ]
 
@@ -225,121 +236,6 @@ def _merge_copies(lines: list[_Line], records: int) -> list[_Line]:
         return lines
 
     merged = []
-    for line_id, copies in groupby(lines, key=lambda line: line[0]):
-        merged.append((line_id, any(is_whole for _, is_whole in copies)))
+    for (pod, number), copies in groupby(lines, key=lambda line: line[:2]):
+        merged.append((pod, number, any(is_whole for _, _, is_whole in copies)))
     return merged
-
-
-class TopicFollower:
-    """Reads each committed record of the shippers' topics once.
-
-    One thread may poll while others read the counts. The lock only keeps two polls apart.
-
-    Args:
-        topics: regular expressions for a shipper's topics, by its name. They replace its `topic`.
-        sized: whether the lines state their length.
-
-    Attributes:
-        arrivals: the counts of each shipper, by name.
-        checkpoints: times, each with the number of lines that every pod had written by then.
-    """
-
-    def __init__(
-        self,
-        shippers: Sequence[Shipper],
-        reader: TopicReader,
-        clock: Clock,
-        topics: Mapping[str, Sequence[str]] | None = None,
-        *,
-        sized: bool = False,
-    ) -> None:
-        self.shippers = shippers
-        self.arrivals = {
-            shipper.name: LineArrivals(clock.now_s(), sized=sized) for shipper in shippers
-        }
-        self.checkpoints: list[tuple[float, Mapping[str, int]]] = []
-
-        topics = topics or {}
-        self._patterns = {
-            shipper.name: topics.get(shipper.name) or [re.escape(shipper.topic)]
-            for shipper in shippers
-        }
-        self._written: Mapping[str, int] = {}
-        self._reader = reader
-        self._clock = clock
-        self._lock = threading.Lock()
-
-    def expect(self, written: Mapping[str, int]) -> None:
-        """Count these pods' lines from the next poll on, given how many each has written."""
-        self._written = {**self._written, **written}
-
-    def partitions(self) -> list[tuple[str, Partition]]:
-        """Return the existing partitions that the shippers write to, each with its shipper's name.
-
-        Raises:
-            Unavailable: the broker does not answer.
-        """
-        partitions = []
-        for partition in self._reader.partitions():
-            for name, patterns in self._patterns.items():
-                if any(re.fullmatch(pattern, partition.topic) for pattern in patterns):
-                    partitions.append((name, partition))
-        return partitions
-
-    def poll(self, timeout_s: float) -> None:
-        """Read all partitions up to their current ends, in turns, so that no shipper seems slower.
-
-        Raises:
-            Unavailable: the broker does not answer, or the time is up. The next call continues
-                where this one stopped.
-        """
-        with self._lock:
-            deadline_s = self._clock.now_s() + timeout_s
-            for arrivals in self.arrivals.values():
-                arrivals.expect(self._written, self._clock.now_s())
-
-            end_offsets: dict[Partition, int] = {}
-            while unfinished := self._fetch_each_partition(end_offsets):
-                if self._clock.now_s() > deadline_s:
-                    topic, offset = unfinished[0]
-                    raise Unavailable(
-                        f"read topic {topic}",
-                        f"at offset {offset} after {timeout_s:g} s",
-                        "run it again when the machine is less busy",
-                    )
-
-    def _fetch_each_partition(self, end_offsets: dict[Partition, int]) -> list[tuple[str, int]]:
-        """Take one turn, and return the topic and offset of each partition that has more to read.
-
-        `end_offsets` remembers where each partition ended in its first turn. Finished partitions
-        are fetched too, because a shipper that returns late would otherwise seem later still.
-        """
-        unfinished = []
-        for name, partition in self.partitions():
-            arrivals = self.arrivals[name]
-            cursor = arrivals.cursors.setdefault(partition, Cursor())
-            raw, cursor.end_offset = self._reader.fetch(partition, cursor.offset)
-            arrivals.add(cursor.committed_batches(raw), self._clock.now_s())
-
-            if cursor.offset < end_offsets.setdefault(partition, cursor.end_offset):
-                unfinished.append((partition.topic, cursor.offset))
-        return unfinished
-
-    def record_checkpoint(self, written: Mapping[str, int]) -> None:
-        """Expect these lines, and add a checkpoint at most every `CHECKPOINT_INTERVAL_S`."""
-        self.expect(written)
-        if (
-            not self.checkpoints
-            or self._clock.now_s() - self.checkpoints[-1][0] >= CHECKPOINT_INTERVAL_S
-        ):
-            self.checkpoints.append((self._clock.now_s(), written))
-
-    def count_lines(self) -> int:
-        """Return the lines in all topics, with duplicates and an estimate of the unread ones."""
-        return sum(
-            arrivals.counted_lines() + arrivals.unread_lines()
-            for arrivals in self.arrivals.values()
-        )
-
-    def close(self) -> None:
-        self._reader.close()

@@ -27,7 +27,7 @@ _IMAGE_IS_MISSING = re.compile(
     r"^InvalidImageName|^\w*ImagePull.*(not found|manifest unknown|denied|unauthorized)",
     re.IGNORECASE,
 )
-"""This matches the errors of an image pull that a retry cannot cure, unlike a time-out."""
+"""A retry cannot cure these errors, such as "ErrImagePull: ... manifest unknown"."""
 _PERMANENT_WAITING_REASONS = (
     "CreateContainerConfigError",
     "ErrImageNeverPull",
@@ -41,20 +41,16 @@ nodes cannot reach a registry."""
 
 @dataclass(frozen=True, slots=True)
 class ShipperContainer:
-    """Describes one container of a shipper.
-
-    `id` is None unless the container runs. `last_exit` and `waiting` are Kubernetes' container
-    states, and may be empty.
-    """
+    """Describes one container of a shipper."""
 
     shipper: str
     pod: str
     name: str
     node: str
-    id: str | None
+    id: str | None  # None unless the container runs.
     restarts: int
-    last_exit: Object
-    waiting: Object
+    last_exit: Object  # Kubernetes' state `terminated`, or {}.
+    waiting: Object  # Kubernetes' state `waiting`, or {}.
 
 
 def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
@@ -65,10 +61,8 @@ def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
 
         for spec in pod.get("spec", {}).get("containers", ()):
             shipper = _shipper_name(spec)
-            if not shipper:
-                continue
-            status = status_by_name.get(spec["name"])
-            if not status:
+            status = status_by_name.get(spec.get("name"))
+            if not shipper or not status:
                 continue
 
             is_running = "running" in status["state"]
@@ -129,7 +123,7 @@ def pods_of(kube: Kube, deployment: Deployment) -> list[Object]:
 
 
 def refuse_crashing_deployment(kube: Kube, deployment: Deployment) -> None:
-    """Check that no container in the shipper's pods has crashed after a restart, or waits in vain.
+    """Check that no container in the shipper's pods keeps crashing or can never be created.
 
     Raises:
         Refused: a container does not start; the message has the end of its log, without secrets.
@@ -152,18 +146,24 @@ def _refuse_crashing_container(
         advice = "correct its image or its references, and run again"
         raise Refused(tried, deployment.redact(cause), advice)
 
-    last_exit = _last_exit(status)
-    has_exited_again = last_exit and status.get("restartCount") and "running" not in status["state"]
-    is_finished_init_container = status.get("ready") and not last_exit.get("exitCode")
-    if not has_exited_again or is_finished_init_container:
+    if not _has_crashed_twice(status):
         return
 
+    last_exit = _last_exit(status)
     log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name)
     log = deployment.redact(log or last_exit.get("message", ""))
     cause = f"the container {name} {_describe_exit(last_exit, log)}"
     if last_exit.get("reason") == "OOMKilled":
         raise Refused(tried, cause, "raise its memory limit, and run again")
     raise Refused(tried, cause, "correct its config or command, and run again")
+
+
+def _has_crashed_twice(status: Object) -> bool:
+    last_exit = _last_exit(status)
+    if not last_exit or not status.get("restartCount") or "running" in status["state"]:
+        return False
+    is_finished_init_container = status.get("ready") and not last_exit.get("exitCode")
+    return not is_finished_init_container
 
 
 def log_tail(kube: Kube, deployment: Deployment) -> str:

@@ -17,7 +17,7 @@ from lab.logs.accounting import (
     steady_baseline,
     without_filtered,
 )
-from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.follower import TopicFollower
 from lab.logs.table import TOPIC
 from lab.logs.tally import Tally
 
@@ -36,10 +36,10 @@ IN_FLIGHT_LINES = 1000
 
 @dataclass(frozen=True, slots=True)
 class _ShipperCount:
-    """Holds one shipper's counts. `unsent_at_pod_end` is `gone_with_pod` minus lasting gaps."""
-
+    name: str
     lines: LineCounts
-    unsent_at_pod_end: int
+    unsent_at_pod_end: int  # `gone_with_pod`, without the lines that the shipper had skipped.
+    is_silent: bool  # No new line has arrived for `SETTLE_S`.
 
     @property
     def is_incomplete(self) -> bool:
@@ -100,18 +100,11 @@ def count_arrived(
         now_s = clock.now_s()
         waited_s = now_s - begun_s
         counts = _count_shippers(topics, tallies, list_running(), steady_written, now_s)
-
-        incomplete = [
-            topics.arrivals[name] for name, count in counts.items() if count.is_incomplete
-        ]
-        are_silent = all(_is_silent(arrivals, now_s) for arrivals in incomplete)
-        if not incomplete or (waited_s >= wait_s and are_silent):
-            break
-        if waited_s >= max(2 * wait_s, SETTLE_S):
+        if _is_wait_over(counts, waited_s, wait_s):
             break
         clock.sleep(1.0)
 
-    rows = [_shipper_row(topics, name, count, now_s) for name, count in counts.items()]
+    rows = [_shipper_row(topics, count, now_s) for count in counts]
     sums = {}
     for field in fields(LineCounts):
         sums[field.name] = sum(row[field.name] for row in rows)
@@ -119,15 +112,16 @@ def count_arrived(
 
 
 def _written_while_steady(topics: TopicFollower, steady_s: float) -> Mapping[str, int]:
-    """Return the lines that each pod had written after two thirds of the steady phase.
+    """Return the lines that each pod had written after two thirds of the time before the fault.
 
-    The fault can also cost the last lines before it, which the shipper still holds.
+    The last third is left out, because the fault can cost the lines that the shipper still holds.
     """
-    steady_written: Mapping[str, int] = {}
-    for at_s, written in topics.checkpoints:
-        if at_s - topics.checkpoints[0][0] <= steady_s * 2 / 3:
-            steady_written = written
-    return steady_written
+    if not topics.checkpoints:
+        return {}
+
+    start_s, _ = topics.checkpoints[0]
+    early = [written for at_s, written in topics.checkpoints if at_s - start_s <= steady_s * 2 / 3]
+    return early[-1] if early else {}
 
 
 def _count_shippers(
@@ -136,35 +130,40 @@ def _count_shippers(
     running: Collection[str],
     steady_written: Mapping[str, int],
     now_s: float,
-) -> dict[str, _ShipperCount]:
-    counts = {}
+) -> list[_ShipperCount]:
+    counts = []
     for shipper in topics.shippers:
         arrivals = topics.arrivals[shipper.name]
+        acks = shipper.topic == TOPIC
         settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
-        lines = account_for_lines(
-            tallies, arrivals, running, acks=shipper.topic == TOPIC, settled=settled
-        )
+        lines = account_for_lines(tallies, arrivals, running, acks=acks, settled=settled)
         lines = without_filtered(lines, steady_baseline(arrivals, steady_written))
 
-        skipped = 0
-        if settled:
-            skipped = sum(
-                seen.count(0) for pod, seen in arrivals.seen.items() if pod not in running
-            )
-        counts[shipper.name] = _ShipperCount(lines, max(0, lines.gone_with_pod - skipped))
+        deleted_pods = [pod for pod in arrivals.seen if pod not in running]
+        skipped = sum(map(arrivals.count_skipped, deleted_pods)) if settled else 0
+        unsent = max(0, lines.gone_with_pod - skipped)
+
+        is_silent = now_s - arrivals.arrived_s >= SETTLE_S
+        counts.append(_ShipperCount(shipper.name, lines, unsent, is_silent))
     return counts
 
 
-def _shipper_row(
-    topics: TopicFollower, name: str, count: _ShipperCount, now_s: float
-) -> dict[str, Any]:
-    arrivals = topics.arrivals[name]
+def _is_wait_over(counts: list[_ShipperCount], waited_s: float, wait_s: float) -> bool:
+    incomplete = [count for count in counts if count.is_incomplete]
+    if not incomplete:
+        return True
+    if all(count.is_silent for count in incomplete) and waited_s >= wait_s:
+        return True
+    return waited_s >= max(2 * wait_s, SETTLE_S)
+
+
+def _shipper_row(topics: TopicFollower, count: _ShipperCount, now_s: float) -> dict[str, Any]:
     return {
-        "shipper": name,
+        "shipper": count.name,
         **asdict(count.lines),
         "unsent_at_pod_end": count.unsent_at_pod_end,
-        "stuck": bool(count.lines.backlog) and _is_silent(arrivals, now_s),
-        "missing_periods": missing_periods(arrivals, topics.checkpoints, now_s),
+        "stuck": bool(count.lines.backlog) and count.is_silent,
+        "missing_periods": missing_periods(topics.arrivals[count.name], topics.checkpoints, now_s),
     }
 
 
@@ -173,7 +172,3 @@ def _expect_pods(
 ) -> None:
     written = {pod: tally.written_lines for pod, tally in tallies.items()}
     topics.expect(dict.fromkeys(running, 0) | written)
-
-
-def _is_silent(arrivals: LineArrivals, now_s: float) -> bool:
-    return now_s - arrivals.arrived_s >= SETTLE_S

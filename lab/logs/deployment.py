@@ -171,73 +171,51 @@ class Deployment:
     """Holds what the lab installs for one shipper, and what it has learned from the config.
 
     Only `objects`, `secrets`, logins and keys contain secrets; never store or print them.
-
-    Args:
-        name: the shipper's name in plans and reports.
-        program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
-        objects: the objects to apply, with namespaces and stand-ins for secrets and certificates.
-        brokers: the addresses that must lead to the lab's Kafka.
-        topics: a regular expression for each topic, or family of computed topics, of the outputs.
-        digest: a hash of the input's files, which changes when one of them is edited.
-        certificate: the certificate that the brokers and servers must present, if any uses TLS.
-        state_paths: the folders, files and file patterns on the nodes for offsets and buffers.
-        metrics_port: the port of the shipper's own metrics, if the config turns them on.
-        flush_s: the longest time for which the config holds a line back.
-        filters: a sentence for each setting that drops or samples lines on purpose.
-        samples: whether one of these settings may drop lines by chance or by a count.
-        rate_limit: the lowest limit on the rate among these settings.
-        retry_pause_s: the longest pause between retries; infinite if the pauses grow without limit.
-        line_age_s_max: the age at which a Kafka output drops a line; None if the config is unread.
-        outputs: the config's outputs. Those whose lines cannot be told apart are merged.
-        tested: the paths of the config's inputs that read the logs of the lab's pods.
-        untested: a sentence for each part of the config about which a shipper test says nothing.
-        substitutions: a sentence for each thing that the lab supplies or changes.
-        left_out: a sentence for each object that is not installed.
-        secrets: the values that must not appear in any output.
-        topic_names: the topics whose whole name is known before the shipper runs.
-        discovery_s: the longest time until the shipper notices a new log file.
-        warnings: a sentence with advice for each thing that may not work in the lab.
-        config_files: the config files that were read, by their names in messages.
-        components: the plugins that the Collector or Filebeat needs, such as `receivers.filelog`.
-        stand_in_images: the lab's images that run in place of some of `images`, by replaced name.
-        program_title: the program's name in sentences, if it is `OTHER_PROGRAM`.
-        needed_options: the options of a shipper test without which the config reads no test line.
-        cannot_start: whether the official image rejects the config. The first warning says why.
     """
 
     name: str
     kind: InputKind
-    program: str
-    objects: tuple[Object, ...] = field(repr=False)
+    program: str  # A key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
+    objects: tuple[Object, ...] = field(repr=False)  # Ready to apply, in order.
     workload: ShipperWorkload
     images: tuple[str, ...]
-    brokers: tuple[BrokerAddress, ...]
-    topics: tuple[str, ...]
-    digest: str
-    certificate: BrokerCertificate | None = None
-    state_paths: tuple[str, ...] = ()
+    brokers: tuple[BrokerAddress, ...]  # These addresses must lead to the lab's Kafka.
+    topics: tuple[str, ...]  # Regular expressions, because a config may compute its topics.
+    digest: str  # A hash of the input's files, which changes when one of them is edited.
+
+    # Where the shipper sends its lines
+    certificate: BrokerCertificate | None = None  # The servers present it, if any uses TLS.
+    outputs: tuple[Output, ...] = ()  # Outputs whose lines cannot be told apart are merged.
+    topic_names: tuple[str, ...] = ()  # The topics that are known before the shipper runs.
+
+    # How the shipper runs
+    state_paths: tuple[str, ...] = ()  # Where offsets and buffers are kept on the nodes.
     metrics_port: int | None = None
-    flush_s: float = 0.0
-    filters: tuple[str, ...] = ()
-    samples: bool = False
-    rate_limit: RateLimit | None = None
-    retry_pause_s: float = 0.0
-    line_age_s_max: float | None = None
-    outputs: tuple[Output, ...] = ()
-    tested: tuple[str, ...] = ()
-    untested: tuple[str, ...] = ()
-    substitutions: tuple[str, ...] = ()
-    left_out: tuple[str, ...] = ()
     secrets: frozenset[str] = field(default=frozenset(), repr=False)
-    topic_names: tuple[str, ...] = ()
-    discovery_s: float = 0.0
-    warnings: tuple[str, ...] = ()
+    components: tuple[str, ...] = ()  # Plugins that the image needs, such as `receivers.filelog`.
+    stand_in_images: Mapping[str, str] = field(default_factory=dict)  # By the replaced image.
+
+    # The longest delays that the config allows
+    discovery_s: float = 0.0  # Until a new log file is noticed.
+    flush_s: float = 0.0  # Until a line is sent.
+    retry_pause_s: float = 0.0  # Between two retries; infinite if the pauses grow without limit.
+    line_age_s_max: float | None = None  # Until a Kafka output drops a line; None if unknown.
+
+    # What the config drops on purpose
+    filters: tuple[str, ...] = ()  # A sentence for each setting that drops or samples lines.
+    samples: bool = False  # Whether one of them may drop lines by chance or by a count.
+    rate_limit: RateLimit | None = None  # The lowest limit among them.
+
+    # What the user is told
+    program_title: str = ""  # The name of an `OTHER_PROGRAM`, such as "Alloy".
     config_files: tuple[str, ...] = ()
-    components: tuple[str, ...] = ()
-    stand_in_images: Mapping[str, str] = field(default_factory=dict)
-    program_title: str = ""
-    needed_options: tuple[str, ...] = ()
-    cannot_start: bool = False
+    tested: tuple[str, ...] = ()  # The config's input paths that read the logs of the lab's pods.
+    untested: tuple[str, ...] = ()  # The parts of the config about which a test says nothing.
+    substitutions: tuple[str, ...] = ()  # What the lab supplies or changes.
+    left_out: tuple[str, ...] = ()  # The objects that are not installed.
+    warnings: tuple[str, ...] = ()  # What may not work in the lab, with advice.
+    needed_options: tuple[str, ...] = ()  # Without these options, the config reads no test line.
+    cannot_start: bool = False  # The official image rejects the config. The first warning says why.
 
     def redact(self, text: str) -> str:
         """Return the text, such as a shipper's log, without the values of secrets."""

@@ -35,12 +35,16 @@ keep hostNetwork pods from Kafka, CoreDNS and the API server. Routes to its halv
 _HOSTS_FILES = "/etc/hosts /var/lib/kubelet/pods/*/containers/kube-proxy/../../etc-hosts"
 
 # Without Docker's DNS server, the kubelet and kube-proxy need the API server in their hosts files.
-_BLOCK_SCRIPT = f"""
+# Its name comes from a line such as `server: https://cascade-lab-control-plane:6443`.
+_PIN_API_SERVER = f"""
 api=$(sed -n 's|.*server: https://\\([^:]*\\):.*|\\1|p' /etc/kubernetes/kubelet.conf)
 entry="$(getent ahostsv4 "$api" | sed -n '1s/ .*//p') $api # {CHAIN}"
 for file in {_HOSTS_FILES}; do
   [ ! -f "$file" ] || grep -q {CHAIN} "$file" || echo "$entry" >>"$file"
-done
+done"""
+
+# `-C` checks whether a rule exists, so that a second run inserts nothing.
+_BLOCK_IPV4 = f"""
 iptables-restore -w --noflush <<END
 *filter
 :{CHAIN} - [0:0]
@@ -49,7 +53,9 @@ END
 for hook in {_BUILT_IN_CHAINS}; do
   iptables -w -C $hook -j {CHAIN} 2>/dev/null || iptables -w -I $hook -j {CHAIN}
 done
-for range in {_SERVICE_RANGE_HALVES}; do ip route replace $range dev eth0; done
+for range in {_SERVICE_RANGE_HALVES}; do ip route replace $range dev eth0; done"""
+
+_BLOCK_IPV6 = f"""
 if grep -qs eth0 /proc/net/if_inet6; then
   for hook in FORWARD OUTPUT; do
     ip6tables -w -C $hook {_IPV6_RULE} 2>/dev/null || ip6tables -w -I $hook {_IPV6_RULE}
@@ -57,8 +63,7 @@ if grep -qs eth0 /proc/net/if_inet6; then
 fi
 """
 
-# The hosts files are bind mounts, so they must be rewritten in place.
-_UNBLOCK_SCRIPT = f"""
+_REMOVE_RULES = f"""
 for hook in {_BUILT_IN_CHAINS}; do
   while iptables -w -D $hook -j {CHAIN} 2>/dev/null; do :; done
   while ip6tables -w -D $hook {_IPV6_RULE} 2>/dev/null; do :; done
@@ -67,7 +72,10 @@ for range in {_SERVICE_RANGE_HALVES}; do ip route del $range 2>/dev/null || true
 if iptables -w -S {CHAIN} >/dev/null 2>&1; then
   iptables -w -F {CHAIN}
   iptables -w -X {CHAIN}
-fi
+fi"""
+
+# The hosts files are bind mounts, so they must be rewritten in place.
+_UNPIN_API_SERVER = f"""
 for file in {_HOSTS_FILES}; do
   if grep -qs {CHAIN} "$file"; then
     kept=$(grep -v {CHAIN} "$file")
@@ -79,9 +87,11 @@ done
 
 def block_egress(nodes: Nodes, names: Sequence[str]) -> None:
     """Reject connections and DNS queries that leave the lab from these nodes. It is idempotent."""
-    in_parallel(names, lambda node: nodes.shell(node, _BLOCK_SCRIPT, timeout_s=TIMEOUT_S))
+    script = _PIN_API_SERVER + _BLOCK_IPV4 + _BLOCK_IPV6
+    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))
 
 
 def unblock_egress(nodes: Nodes, names: Sequence[str]) -> None:
     """Undo `block_egress`, also on nodes where nothing is blocked."""
-    in_parallel(names, lambda node: nodes.shell(node, _UNBLOCK_SCRIPT, timeout_s=TIMEOUT_S))
+    script = _REMOVE_RULES + _UNPIN_API_SERVER
+    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))

@@ -1,9 +1,9 @@
 """Tells the lines that a config drops on purpose from those that a fault cost.
 
 A *sampler* drops a steady share of the lines. The lab measures that share while nothing goes wrong
-(the *baseline*), as in a test's *control* scenario, and excuses as many lines as chance allows. A
-*rate limit* drops what was written too fast. A *gap* is a run of missing lines; a very long gap is
-a loss under either kind of filter.
+(the *baseline*), and later excuses as many missing lines as chance allows. A *rate limit* drops
+what was written too fast. A *gap* is a run of missing lines; a very long gap is a loss under either
+kind of filter.
 """
 
 from collections.abc import Sequence
@@ -17,7 +17,7 @@ STANDARD_DEVIATIONS = 4
 LONG_GAP_CHANCE = 1e-6
 """A gap is a loss if a random sampler leaves one as long in less than this share of the counts."""
 SAMPLER_GAPS_MIN = 5
-"""A sampler leaves many gaps, and a fault few. Keeping 1 line in 200 leaves ten in the control."""
+"""A sampler leaves many gaps, and a fault few. Even keeping 1 line in 200 leaves ten in a test."""
 RATE_LIMIT_TOLERANCE = 0.25
 """A limit may pass this share fewer lines than it states, because it also counts other pods' lines,
 and its windows begin at any time."""
@@ -31,7 +31,11 @@ class Baseline:
     missing: int = 0
 
     def filtered(self, written: int, missing: int) -> int:
-        """Return how many missing lines the baseline explains: all, unless they exceed chance."""
+        """Return how many of the missing lines the sampler explains.
+
+        If the baseline lacks 500 of 1,000 lines, then 500 ± 22 of the next 1,000 should be missing.
+        So 550 missing lines are all explained, but of 700 only the expected 500 are.
+        """
         if not self.missing:
             return 0
 
@@ -102,9 +106,11 @@ def rate_limited(
 
     lines_per_s = written / writing_s
     allowed_in_total = limit.lines_per_s * max(writing_s, limit.window_s)
+    # The counted lines get a part of the limit in proportion to their rate.
     allowed = allowed_in_total * lines_per_s / (lines_per_s + others_per_s)
     excess = max(0.0, written - allowed)
     tolerance = min(excess, RATE_LIMIT_TOLERANCE * allowed)
 
-    missing = sum(gap for gap in gaps if gap <= 2 * limit.window_s * lines_per_s)
+    gap_lines_max = 2 * limit.window_s * lines_per_s
+    missing = sum(gap for gap in gaps if gap <= gap_lines_max)
     return missing if missing <= excess + tolerance else round(excess)

@@ -17,23 +17,13 @@ RECORD_FOLDER = "/var/lib/cascade-lab/host-paths"
 TIMEOUT_S = 60.0
 """Deleting a disk buffer of 500 MB takes a few seconds on a busy machine."""
 
-_SYSTEM_FOLDERS = "|".join(
-    f"/{folder}/*"
-    for folder in (
-        "proc",
-        "sys",
-        "dev",
-        "run",
-        "var/log/pods",
-        "var/log/containers",
-        "var/log/journal",
-    )
-)
-_LIST_ENTRIES = (
-    'while IFS= read -r folder; do find "$folder" -mindepth 1 -maxdepth 1; done <folders'
+# The node's own programs keep creating files in these folders, so they are never cleaned.
+_SYSTEM_FOLDERS = (
+    "/proc/*|/sys/*|/dev/*|/run/*|/var/log/pods/*|/var/log/containers/*|/var/log/journal/*"
 )
 
-# The node's own programs keep creating files in the folders that the `case` skips.
+# This defines `note ACCESS PATH`. Of a missing path, it records the topmost missing folder: for
+# /var/lib/vector/buffer, that may be /var/lib/vector. Of a writable folder, it records the entries.
 _RECORD_SCRIPT = f"""
 mkdir -p {RECORD_FOLDER}
 cd {RECORD_FOLDER}
@@ -53,6 +43,11 @@ note() {{
   fi
 }}
 """
+
+# The entries of "folders" that are not in "present" are new, and are deleted along with "absent".
+_LIST_ENTRIES = (
+    'while IFS= read -r folder; do find "$folder" -mindepth 1 -maxdepth 1; done <folders'
+)
 _DELETE_NEW_SCRIPT = f"""
 cd {RECORD_FOLDER} 2>/dev/null || exit 0
 touch absent present folders
@@ -67,11 +62,11 @@ def record_host_paths(
 ) -> None:
     """Record on each node which host paths of the deployments exist, and what they contain."""
     uses = {use for deployment in deployments for use in _host_path_uses(deployment)}
-    calls = [
-        f"note {access} {shlex.quote(path)}"
-        for access, path in sorted(uses)
-        if _is_plain_path(path)
-    ]
+    calls = []
+    for access, path in sorted(uses):
+        if path.startswith("/") and path.isprintable():  # The record has one path on each line.
+            calls.append(f"note {access} {shlex.quote(path)}")
+
     script = _RECORD_SCRIPT + "\n".join(calls)
     in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))
 
@@ -110,8 +105,3 @@ def _writable_volumes(pod: Object) -> set[str]:
             if not mount.get("readOnly"):
                 names.add(mount["name"])
     return names
-
-
-def _is_plain_path(path: str) -> bool:
-    """Return whether the path is absolute and fits on one line of the record."""
-    return path.startswith("/") and path.isprintable()

@@ -42,47 +42,48 @@ def separate_http_outputs(
 ) -> tuple[Output, ...]:
     """Return outputs that can be counted separately, by merging those that share an endpoint.
 
-    With `share_lines`, the config gives each line to only one output, so all of a kind are merged.
+    For example, outputs to `a:80`, to `b:80`, and to both become one output. With `share_lines`,
+    the config gives each line to only one output, so all outputs of a kind are merged.
     """
     separate: list[Output] = []
     for output in outputs:
-        group = []
+        inseparable = []
         for earlier in separate:
             takes_turns = share_lines and earlier.kind == output.kind
             if takes_turns or _endpoints(earlier) & _endpoints(output):
-                group.append(earlier)
+                inseparable.append(earlier)
 
-        separate = [earlier for earlier in separate if earlier not in group]
-        group.append(output)
-        separate.append(Output((), merged_route(group), output.kind, _merged_addresses(group)))
+        group = [*inseparable, output]
+        addresses = _merged_addresses(group)
+        separate = [earlier for earlier in separate if earlier not in inseparable]
+        separate.append(Output((), merged_route(group), output.kind, addresses))
     return tuple(separate)
 
 
 def _merged_addresses(outputs: Sequence[Output]) -> tuple[HttpAddress, ...]:
     """Return one address for each endpoint, without a login if the outputs' logins differ."""
-    by_endpoint: dict[str, HttpAddress] = {}
-    for output in outputs:
-        for address in output.addresses:
-            earlier = by_endpoint.setdefault(_endpoint(address), address)
-            if earlier.login != address.login:
-                by_endpoint[_endpoint(address)] = replace(address, login=None)
-    return tuple(by_endpoint.values())
+    merged = []
+    for addresses in _addresses_by_endpoint(outputs).values():
+        kept = addresses[0]
+        for address in addresses:
+            if address.login != kept.login:
+                kept = replace(address, login=None)
+        merged.append(kept)
+    return tuple(merged)
 
 
 def shared_address_sentences(
     outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
 ) -> Iterator[str]:
-    """Yield a note for each endpoint where one output can hide another's loss, or logins differ."""
+    """Yield a note for each endpoint where one output can hide another's loss, or logins differ.
+
+    `lines_by_route` tells which outputs get the same lines; see `pairs_with_same_lines`.
+    """
     can_hide_loss = set()
     for first, second in pairs_with_same_lines(outputs, lines_by_route):
         can_hide_loss |= _endpoints(first) & _endpoints(second)
 
-    addresses_by_endpoint: dict[str, list[HttpAddress]] = {}
-    for output in outputs:
-        for address in output.addresses:
-            addresses_by_endpoint.setdefault(_endpoint(address), []).append(address)
-
-    for endpoint, addresses in addresses_by_endpoint.items():
+    for endpoint, addresses in _addresses_by_endpoint(outputs).items():
         caveats = ""
         if endpoint in can_hide_loss:
             caveats += (
@@ -93,6 +94,14 @@ def shared_address_sentences(
             caveats += " Their logins differ, so the lab demands none."
         if caveats:
             yield f"Several outputs write to {endpoint}, so they are counted together.{caveats}"
+
+
+def _addresses_by_endpoint(outputs: Sequence[Output]) -> dict[str, list[HttpAddress]]:
+    by_endpoint: dict[str, list[HttpAddress]] = {}
+    for output in outputs:
+        for address in output.addresses:
+            by_endpoint.setdefault(_endpoint(address), []).append(address)
+    return by_endpoint
 
 
 def _endpoints(output: Output) -> set[str]:

@@ -16,9 +16,10 @@ _PATTERN_BY_PROGRAM = {
     ),
     "filebeat": r"filebeat(?:-oss|-wolfi|-ubi\d*)?:v?((?:[6-9]|\d\d)(?:\.\d+){1,2})",
 }
-"""Each pattern matches the name and tag of a program's image, and captures the version."""
-_TAG_SUFFIX = r"(?:[-_][\w.-]*)?"
+"""Each pattern captures the version in a name such as `fluent-bit:3.2` or `otelcol-k8s:0.120.0`."""
+_TAG_SUFFIX = r"(?:[-_][\w.-]*)?"  # As in `3.2.1-debug`.
 
+# This captures 2.31 in `aws-for-fluent-bit:init-2.31.12`.
 _AWS_TAG = r"aws-for-fluent-bit:(?:init-)?(?:debug-)?(2\.\d+)(?:[.-][\w.-]*)?"
 _FLUENT_BIT_BY_AWS_VERSION = {
     "2.29": "1.9.10",
@@ -41,7 +42,10 @@ def parse_version(text: str) -> Version:
 
 
 def image_version(program: str, image: str) -> Version:
-    """Return the program's version in an image of its makers or of AWS, or in a mirror of one."""
+    """Return the program's version in an official image or in AWS's, from any registry.
+
+    For example, `mirror.example.com/fluent/fluent-bit:3.2` gives `(3, 2, 0)`, and `:latest` `()`.
+    """
     without_digest = image.partition("@")[0]
     name = without_digest.rpartition("/")[2]
 
@@ -62,6 +66,9 @@ def _fluent_bit_in_aws_image(aws_version: Version) -> Version:
 
 
 def is_lower_bound(image: str) -> bool:
-    """Return whether Fluent Bit may be newer than `image_version` says, as in AWS's old images."""
+    """Return whether the image may have a newer Fluent Bit than `image_version` says.
+
+    This is so for AWS's images before 2.29, because the table above skips most of their releases.
+    """
     newest = parse_version(_FLUENT_BIT_BY_AWS_VERSION["2.29"])
     return bool(re.search(_AWS_TAG, image)) and image_version("fluent-bit", image) != newest

@@ -21,7 +21,7 @@ from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.destinations.http_servers.installer import HttpInstaller
 from lab.logs.destinations.installer import Installer, Target, is_ready, poll_cluster
 from lab.logs.destinations.kafka.installer import KafkaInstaller, restart_if_changed, uses_kafka
-from lab.logs.destinations.routes import require_distinct, service_of
+from lab.logs.destinations.routes import Route, require_distinct, service_of
 from lab.logs.pod_specs import pod_specs, pod_template
 
 RECORD_FILE = "installed-shippers.json"
@@ -44,7 +44,7 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
     owners: dict[str, int] = {}
     for index, deployment in enumerate(deployments):
         claims = [f"name {deployment.name}"]
-        claims += [str(ObjectName.of(item)) for item in _objects_except_namespaces(deployment)]
+        claims += map(str, _object_names(deployment))
         claims += [f"state path {path}" for path in deployment.state_paths]
 
         for claim in claims:
@@ -88,16 +88,9 @@ def install(
 
     with closing(cluster.kube()) as kube:
         api = KubeObjects(kube)
-        namespaces = [
-            item for item in _namespaces(deployments) if not api.exists(ObjectName.of(item))
-        ]
-        shipper_objects = _shipper_object_names(deployments)
-        _refuse_existing_objects(api, shipper_objects)
-
-        record = [name for server in servers for name in server.object_names]
-        record += [ObjectName.of(item) for item in (*services, *namespaces)]
-        record += shipper_objects
-        write_atomically(cluster.state / RECORD_FILE, json.dumps(record))
+        namespaces = _missing_namespaces(api, deployments)
+        _refuse_existing_objects(api, deployments)
+        _write_record(cluster, servers, [*services, *namespaces], deployments)
 
         with progress.step("Blocking connections that leave the lab"):
             egress.block_egress(cluster.nodes, _all_nodes(cluster))
@@ -108,7 +101,7 @@ def install(
         host_paths.record_host_paths(cluster.nodes, cluster.app_nodes, deployments)
         for server in servers:
             server.start(cluster, kube)
-        addresses = [api.create(service)["spec"]["clusterIP"] for service in services]
+        service_ips = [api.create(service)["spec"]["clusterIP"] for service in services]
         for namespace in namespaces:
             api.create(namespace)
 
@@ -117,11 +110,7 @@ def install(
             server.wait_until_ready(progress, cluster, kube)
 
         for deployment in deployments:
-            aliases = {}
-            for route, address in zip(routes, addresses, strict=True):
-                if route.deployment == deployment.name and not route.is_ip_address:
-                    aliases[route.host] = address
-            _create_objects(api, deployment, aliases)
+            _create_objects(api, deployment, _ip_by_host(deployment, routes, service_ips))
         for deployment in deployments:
             _await_pods(progress, cluster, kube, deployment)
 
@@ -182,23 +171,45 @@ def _objects_except_namespaces(deployment: Deployment) -> list[Object]:
     return [item for item in deployment.objects if item["kind"] != "Namespace"]
 
 
-def _shipper_object_names(deployments: Sequence[Deployment]) -> list[ObjectName]:
-    return [
-        ObjectName.of(item)
-        for deployment in deployments
-        for item in _objects_except_namespaces(deployment)
-    ]
+def _object_names(deployment: Deployment) -> list[ObjectName]:
+    return [ObjectName.of(item) for item in _objects_except_namespaces(deployment)]
 
 
-def _refuse_existing_objects(api: KubeObjects, names: Sequence[ObjectName]) -> None:
+def _refuse_existing_objects(api: KubeObjects, deployments: Sequence[Deployment]) -> None:
+    names = [name for deployment in deployments for name in _object_names(deployment)]
     existing = [str(name) for name in names if api.exists(name)]
     if existing:
         cause = f"the lab's cluster already has {', '.join(existing)}"
         raise Refused("install the shipper", cause, "rename it, or leave it out")
 
 
-def _namespaces(deployments: Sequence[Deployment]) -> list[Object]:
-    """Return each namespace that the deployments define or use, except the built-in ones."""
+def _write_record(
+    cluster: Target,
+    servers: Sequence[Installer],
+    lab_objects: Sequence[Object],
+    deployments: Sequence[Deployment],
+) -> None:
+    """List everything that will be created, in that order."""
+    record = [name for server in servers for name in server.object_names]
+    record += map(ObjectName.of, lab_objects)
+    for deployment in deployments:
+        record += _object_names(deployment)
+    write_atomically(cluster.state / RECORD_FILE, json.dumps(record))
+
+
+def _ip_by_host(
+    deployment: Deployment, routes: Sequence[Route], service_ips: Sequence[str]
+) -> dict[str, str]:
+    """Map each host name in the shipper's config to the lab's Service that stands in for it."""
+    ip_by_host = {}
+    for route, ip in zip(routes, service_ips, strict=True):
+        if route.deployment == deployment.name and not route.is_ip_address:
+            ip_by_host[route.host] = ip
+    return ip_by_host
+
+
+def _missing_namespaces(api: KubeObjects, deployments: Sequence[Deployment]) -> list[Object]:
+    """Return each namespace that the deployments define or use, and that the cluster lacks."""
     objects = [item for deployment in deployments for item in deployment.objects]
 
     namespaces: dict[str, Object] = {}
@@ -211,7 +222,8 @@ def _namespaces(deployments: Sequence[Deployment]) -> list[Object]:
     namespaces |= {
         item["metadata"]["name"]: item for item in objects if item["kind"] == "Namespace"
     }
-    return [item for name, item in namespaces.items() if name not in _BUILT_IN_NAMESPACES]
+    needed = [item for name, item in namespaces.items() if name not in _BUILT_IN_NAMESPACES]
+    return [item for item in needed if not api.exists(ObjectName.of(item))]
 
 
 def _create_objects(api: KubeObjects, deployment: Deployment, aliases: Mapping[str, str]) -> None:
@@ -247,7 +259,7 @@ def _creation_error(deployment: Deployment, item: Object, error: Unavailable) ->
     """Return the error for an object that the API server did not create, without secrets."""
     # The server's message is shortened, so it may end in a part of a secret, which `redact` would
     # not recognise. For a Secret, only the status is shown.
-    status = error.cause.partition(" ")[0]
+    status = error.cause.partition(" ")[0]  # The cause starts with the HTTP status, such as 422.
     answer = status if item["kind"] == "Secret" else deployment.redact(error.cause)
 
     # A status from 400 to 499 means that the object is wrong.
@@ -290,7 +302,7 @@ def _wanted_pods(cluster: Target, deployment: Deployment) -> int:
     if workload.kind == "DaemonSet":
         return len(cluster.app_nodes)
 
-    identity = (workload.kind, workload.namespace, workload.name)
+    identity = (workload.kind, workload.namespace, workload.name)  # An ObjectName without version.
     controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == identity)
     return controller["spec"].get("replicas") or 1
 

@@ -58,20 +58,18 @@ def nothing_delivered_error(
 
     servers = [output.title for output in deployment.outputs if output.addresses]
     destinations = ", ".join([*deployment.topics, *servers])
-    cause = "; ".join(
-        [f"none arrived in {destinations} within {waited_s:.0f} s", *deployment.filters]
-    )
+    clues = [f"none arrived in {destinations} within {waited_s:.0f} s", *deployment.filters]
+    log = f"its log ends with:\n{log_tail(kube, deployment)}"
     advice = _advice_for_silent_deployment(deployment)
 
     if rejection:
-        shown = _printable(deployment, rejection, is_cut=len(rejection) >= REJECTION_CHARACTERS_MAX)
-        cause += f"; the server's first rejection was:\n{indented(shown)}\nits log ends with:\n"
+        is_cut = len(rejection) >= REJECTION_CHARACTERS_MAX
+        answer = indented(_printable(deployment, rejection, is_cut=is_cut))
+        clues.append(f"the server's first rejection was:\n{answer}\n{log}")
         advice = f"remove the cause of this rejection; if that does not help, {advice}"
     else:
-        cause += "; its log ends with:\n"
-
-    cause += log_tail(kube, deployment)
-    return Aborted(f"get log lines from the shipper {deployment.name}", cause, advice)
+        clues.append(log)
+    return Aborted(f"get log lines from the shipper {deployment.name}", "; ".join(clues), advice)
 
 
 def _advice_for_silent_deployment(deployment: Deployment) -> str:

@@ -51,11 +51,12 @@ def plan_lines(deployment: Deployment, *, coverage: bool = False) -> list[str]:
 def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[PlanRow]:
     """Return the rows without secrets. `coverage` adds the rows "Tested" and "Not tested"."""
     workload = deployment.workload
+    unread = " (not read)" if deployment.program == OTHER_PROGRAM else ""
     texts_by_label = {
         "Shipper": [_describe_shipper(deployment)],
         "Runs as": [f"{workload.kind} {workload.name} in the namespace {workload.namespace}"],
         "Images": deployment.images,
-        "Config": _describe_config_files(deployment),
+        "Config": [name + unread for name in deployment.config_files],
         "Brokers": list(dict.fromkeys(map(_describe_broker, deployment.brokers))),
         "Topics": [_readable_topic(pattern) for pattern in deployment.topics],
         "Outputs": _describe_http_outputs(deployment),
@@ -86,12 +87,6 @@ def _describe_shipper(deployment: Deployment) -> str:
     return f"{deployment.name}: {program} from {source} (digest {deployment.digest})"
 
 
-def _describe_config_files(deployment: Deployment) -> list[str]:
-    if deployment.program == OTHER_PROGRAM:
-        return [f"{name} (not read)" for name in deployment.config_files]
-    return list(deployment.config_files)
-
-
 def _describe_broker(broker: BrokerAddress) -> str:
     details: list[str] = [broker.protocol]
     if broker.login:
@@ -102,7 +97,7 @@ def _describe_broker(broker: BrokerAddress) -> str:
 
 
 def _readable_topic(pattern: str) -> str:
-    """Turn the regular expression of a topic back into its name with wildcards, as in `logs-*`."""
+    r"""Undo `lab.logs.topics.topic_pattern`: `logs\-.*` becomes `logs-*`."""
     return pattern.removeprefix("(?!__)").replace(".*", "*").replace("\\", "")
 
 
@@ -121,7 +116,7 @@ def _describe_address(kind: OutputKind, address: HttpAddress) -> str:
 
     header, value = address.login or ("", "")
     if header:
-        scheme = value.partition(" ")[0]
+        scheme = value.partition(" ")[0]  # As in "Bearer abc".
         details.append(_LOGINS_BY_SCHEME.get(scheme, f"login in the header {header}"))
     else:
         details.append("no login is checked")

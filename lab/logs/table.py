@@ -40,11 +40,6 @@ class Shipper:
     deployed: bool = False
 
 
-_SYSLOG_NG_STATE_OPTIONS = (
-    "--persist-file=$(STATE_DIR)/persist",
-    "--pidfile=$(STATE_DIR)/pid",
-    "--control=$(STATE_DIR)/control",
-)
 _FILEBEAT_OPTIONS = (
     "-e",
     "--strict.perms=false",
@@ -95,7 +90,9 @@ STOCK_SHIPPERS = (
             "--stderr",
             "--no-caps",
             "--cfgfile=$(CONFIG_FILE)",
-            *_SYSLOG_NG_STATE_OPTIONS,
+            "--persist-file=$(STATE_DIR)/persist",
+            "--pidfile=$(STATE_DIR)/pid",
+            "--control=$(STATE_DIR)/control",
         ),
         config="default.conf",
     ),

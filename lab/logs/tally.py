@@ -15,23 +15,14 @@ SIZE_BYTES = _FILE_LAYOUT.size
 
 @dataclass(frozen=True, slots=True)
 class Tally:
-    """Holds the counters of a pod since its start.
-
-    Args:
-        written_lines: log lines that the app wrote.
-        written_bytes: log bytes that the app wrote.
-        shipped_lines: log lines that Kafka acknowledged.
-        shipped_bytes: offset in the log file up to which Kafka acknowledged everything.
-        logger_cpu_us: CPU time of the logging sidecar in microseconds.
-        metrics_sent: acknowledged messages of the metrics sidecar.
-    """
+    """Holds what a pod's app has logged since the pod's start, and what its sidecars have sent."""
 
     written_lines: int
     written_bytes: int
-    shipped_lines: int
-    shipped_bytes: int
-    logger_cpu_us: int
-    metrics_sent: int
+    shipped_lines: int  # Log lines that Kafka acknowledged.
+    shipped_bytes: int  # The offset in the log file up to which Kafka acknowledged everything.
+    logger_cpu_us: int  # The CPU time of the logging sidecar.
+    metrics_sent: int  # Acknowledged messages of the metrics sidecar.
 
     @property
     def backlog_bytes(self) -> int:

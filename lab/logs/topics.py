@@ -1,8 +1,10 @@
 """Matches topics with wildcards, and merges the Kafka outputs whose lines cannot be told apart.
 
 The lab has one broker, and knows an output only by its topics. A config may compute a topic at run
-time, which is written with a wildcard, as in `logs-*`. An output's *route* is a key that is equal
-for outputs with the same lines. `lines_by_route` has patterns for the sources of those lines.
+time, which is written with a wildcard, as in `logs-*`.
+
+An output's *route* is a key that is equal for outputs with the same lines. `lines_by_route` has
+patterns for the sources of each route's lines, such as `["pods", "/var/log/syslog"]`.
 """
 
 import re
@@ -16,7 +18,7 @@ _KUBELET_FOLDERS = ("/var/log/pods/*", "/var/log/containers/*")
 
 
 def topic_pattern(topic: str) -> str:
-    """Return the regular expression for a topic with wildcards."""
+    r"""Return the regular expression for a topic with wildcards: `logs\-.*` for `logs-*`."""
     literal_parts = re.split(r"\*+", topic)
     pattern = ".*".join(map(re.escape, literal_parts))
     if topic.startswith("*"):
@@ -53,15 +55,15 @@ def merged_route(outputs: Iterable[Output]) -> str:
 
 
 def lines_of_files(patterns: Iterable[str]) -> list[str]:
-    """Return the entry of `Settings.lines_by_route` for the lines of these files.
+    """Return the sources of a route that reads these files, for `lines_by_route`.
 
-    The kubelet's folders all have the same lines, so any path in them becomes "pods".
+    The kubelet's folders all have the same lines, so `/var/log/containers/*.log` becomes "pods".
     """
-    entry = []
+    sources = []
     for pattern in patterns:
         is_pod_log = any(patterns_overlap(pattern, folder) for folder in _KUBELET_FOLDERS)
-        entry.append("pods" if is_pod_log else pattern)
-    return entry
+        sources.append("pods" if is_pod_log else pattern)
+    return sources
 
 
 def pairs_with_same_lines(
@@ -98,7 +100,7 @@ def _shared_topic(first: Output, second: Output) -> str:
 
 
 def patterns_overlap(first: str, second: str) -> bool:
-    """Return whether some text matches both patterns, in which `*` is a wildcard."""
+    """Return whether some text matches both patterns, as `logs-eu` does `logs-*` and `*-eu`."""
     if "*" not in first or "*" not in second:
         return fnmatchcase(first, second) or fnmatchcase(second, first)
 

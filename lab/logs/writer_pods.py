@@ -5,7 +5,7 @@ these to the writers, so that the config reads their lines as it would in produc
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from lab.core.errors import Refused
@@ -24,9 +24,11 @@ LABELLED_NAMESPACE = "writers"
 """The lab's namespace outlasts a test, so writers whose namespace needs labels run in this one."""
 
 _CLUSTER_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
-_DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+
+# Kubernetes allows 63 characters in a name, and 253 in the prefix of a key.
+DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
-_KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){_DNS_LABEL}(?:\.{_DNS_LABEL})*/)?{_NAME}")
+_KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){DNS_LABEL}(?:\.{DNS_LABEL})*/)?{_NAME}")
 """The key of a label or an annotation is a name with an optional prefix, as in example.com/team."""
 
 
@@ -49,9 +51,8 @@ class WriterPods:
             object.__setattr__(self, "namespace", LABELLED_NAMESPACE)  # The class is frozen.
 
         self._check_namespace()
-        for kind, entries in self._entries_by_kind():
-            for key, value in entries.items():
-                self._check_entry(kind, key, value)
+        for kind, key, value in self._user_entries():
+            self._check_entry(kind, key, value)
 
     @property
     def all_labels(self) -> dict[str, str]:
@@ -80,16 +81,14 @@ class WriterPods:
         for key, value in self.all_labels.items():
             if key not in self.labels:
                 parts.append(f"label {key}={value}")
-        for kind, entries in self._entries_by_kind():
-            parts += [f"{kind} {key}={value}" for key, value in entries.items()]
+        parts += [f"{kind} {key}={value}" for kind, key, value in self._user_entries()]
         return ", ".join(parts)
 
-    def _entries_by_kind(self) -> list[tuple[str, Mapping[str, str]]]:
-        return [
-            ("label", self.labels),
-            ("annotation", self.annotations),
-            ("namespace label", self.namespace_labels),
-        ]
+    def _user_entries(self) -> Iterator[tuple[str, str, str]]:
+        """Yield each label and annotation that the user gave, as in `("label", "team", "a")`."""
+        yield from (("label", *entry) for entry in self.labels.items())
+        yield from (("annotation", *entry) for entry in self.annotations.items())
+        yield from (("namespace label", *entry) for entry in self.namespace_labels.items())
 
     def _check_namespace(self) -> None:
         if self.namespace_labels and _CLUSTER_NAMESPACE.fullmatch(self.namespace):
@@ -98,7 +97,7 @@ class WriterPods:
                 "it belongs to the cluster, so its labels would outlast the test",
                 f"use another one: --writer-namespace {LABELLED_NAMESPACE}",
             )
-        if not re.fullmatch(_DNS_LABEL, self.namespace):
+        if not re.fullmatch(DNS_LABEL, self.namespace):
             raise Refused(
                 f"run the writers in the namespace {self.namespace!r}",
                 "it is not a valid name",
@@ -106,7 +105,6 @@ class WriterPods:
             )
 
     def _check_entry(self, kind: str, key: str, value: object) -> None:
-        """Check one label or annotation. `kind` is as in `_entries_by_kind`."""
         tried = f"give the writers the {kind} {key!r}"
         is_label = kind != "annotation"
 

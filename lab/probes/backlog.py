@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from lab.core.errors import LabError, Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Reading
-from lab.logs.arrivals import TopicFollower
+from lab.logs.follower import TopicFollower
 from lab.logs.tally import parse_tallies
 from lab.probes.pods import PodWatch
 from lab.probes.polling import Poller, reason

@@ -23,8 +23,8 @@ from lab.core.nodes import Nodes
 from lab.core.protocols import Probe, Watch
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
-from lab.logs.arrivals import TopicFollower
 from lab.logs.containers import SHIPPER_POD_SELECTOR
+from lab.logs.follower import TopicFollower
 from lab.logs.table import Shipper
 from lab.probes import consul, runtime
 from lab.probes.backlog import BacklogProbe

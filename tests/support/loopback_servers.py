@@ -24,7 +24,7 @@ from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import HttpDestination, proxy_path
 from lab.logs.destinations.http_servers.plan import Layout, ServerPlan, plan_servers
 from lab.logs.destinations.installer import poll_cluster
-from lab.logs.inputs import certificates
+from lab.logs.inputs import certificate_authority
 from tests.support.fakes import FakeCluster
 from tests.support.programs import require
 
@@ -36,9 +36,9 @@ COLLECTOR = golang.binary_path("otelcol-contrib")
 def shipper(name, *outputs, host="logs.example"):
     """Return a deployment with an output for each pair of a kind and an address."""
     pems = (
-        certificates._client_pem("ca"),
-        certificates._issue("broker", (host, "127.0.0.1")),
-        certificates._private_key_pem("broker"),
+        certificate_authority.client_pem("ca"),
+        certificate_authority._issue("broker", (host, "127.0.0.1")),
+        certificate_authority._private_key_pem("broker"),
     )
     workload = ShipperWorkload("DaemonSet", name, name, "shipper", {})
     own = tuple(Output((), kind=kind, addresses=(address,)) for kind, address in outputs)
@@ -144,7 +144,8 @@ def running_servers(folder, deployments):
         if missing := [program for program in plan.programs if not present.get(program, True)]:
             pytest.skip(f"this machine has no {', '.join(missing)}")
         pems = {
-            f"{role}.pem": certificates._client_pem(role) for role in ("ca", "certificate", "key")
+            f"{role}.pem": certificate_authority.client_pem(role)
+            for role in ("ca", "certificate", "key")
         }
         for path, files in {
             config: pod.config_files(plan, SOURCES),

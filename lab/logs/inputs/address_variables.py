@@ -23,9 +23,13 @@ VARIABLE = re.compile(
 )
 """This matches a variable as ${A}, ${env:A}, ${A:-default}, $(A), %{A}, or in backticks."""
 _ADDRESS_NAME = re.compile(r"(?i)(?:URL|URI|ENDPOINT)$")
+
+# Before a variable, this matches `url: "` or `endpoints = ["`, but not `proxy_url: `.
 _ADDRESS_KEY = re.compile(r"(?i)(?<!proxy_)(?:url|uri|endpoint|address)s?[\"']?\s*[:=]\s*[\"'\[]*$")
+# After a variable, these match `:3100/loki/api/v1/push`.
 _END_OF_HOST = re.compile(r":[0-9]|[/\"'\s]|$")
 _PORT_AND_PATH = re.compile(r"(?::[0-9]+)?(?P<path>/[^\s\"']*)?")
+
 _LOKI_CLIENT = re.compile(r"loki\.write\s|clients?:|--?client\.url")
 """Alloy and Promtail send to Loki in these blocks, or with this option."""
 _DEFAULT_PATH_BY_KIND: dict[OutputKind, str] = {"loki": "/loki/api/v1/push"}
@@ -33,18 +37,15 @@ _DEFAULT_PATH_BY_KIND: dict[OutputKind, str] = {"loki": "/loki/api/v1/push"}
 
 @dataclass(frozen=True, slots=True)
 class AddressVariable:
-    """Describes an unset variable in a server's address.
+    """Describes an unset variable that stands for a part of a server's address.
 
-    Args:
-        name: the variable's name, and where it is used.
-        part: what it stands for. In the `url` https://loki:3100/push, the `base` is
-            https://loki:3100, the `authority` is loki:3100, and the `host` is loki.
-        kind: the kind of server, if the config shows it.
+    In the `url` https://loki:3100/push, the `base` is https://loki:3100, the `authority` is
+    loki:3100, and the `host` is loki.
     """
 
     name: Text
     part: Literal["url", "base", "authority", "host"]
-    kind: OutputKind | None = None
+    kind: OutputKind | None = None  # The kind of server, if the config shows it.
 
     @property
     def role(self) -> Role:
@@ -100,9 +101,9 @@ def _as_address(
     if url_end and url_end["path"]:
         kind = Url("", path=url_end["path"]).kind_by_path or kind_of_block
 
-    if before.endswith(("://", "@")) and _END_OF_HOST.match(after):
+    if before.endswith(("://", "@")) and _END_OF_HOST.match(after):  # http://${A}:3100, http://${A}
         return AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
-    if _ADDRESS_KEY.search(before):
+    if _ADDRESS_KEY.search(before):  # url: ${A}/push, url: ${A}
         return AddressVariable(name, "base" if after.startswith("/") else "url", kind)
     return None
 
@@ -121,7 +122,7 @@ def variable_for_server(
 
     of_unknown_kind = [variable for variable in unset if variable.kind is None]
     for_logs = [address for address in of_unknown_kind if re.search("(?i)log|loki", address.name)]
-    fitting = for_logs or of_unknown_kind
+    fitting = for_logs or of_unknown_kind  # LOGS_URL is preferred to METRICS_URL.
     if len(fitting) > 1:
         names = [variable.name for variable in fitting]
         cause = (

@@ -1,28 +1,19 @@
-"""Issues the certificates for a shipper that uses TLS, and puts them where its config expects them.
+"""Puts the lab's certificates where the config of a shipper that uses TLS expects its own.
 
-The lab's servers answer under the names of production's, but do not have their keys. So the lab
-has a CA of its own, which signs one certificate for its servers and one for the shipper, and which
-replaces the CA that the shipper trusts. All keys last for one process.
+The lab's servers answer under the names of production's, but do not have their keys. So the lab's
+CA replaces the one that the shipper trusts, and signs a new client certificate for it.
 """
 
-import datetime
-import functools
-import ipaddress
 import posixpath
 import re
-from collections.abc import Sequence
-from typing import Any, Literal
-
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import rsa
-from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+from typing import Any
 
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import BrokerCertificate
 from lab.logs.formats.settings import Settings, TlsFile, TlsRole
+from lab.logs.inputs.certificate_authority import client_pem, server_certificate
 from lab.logs.inputs.container import SERVICE_ACCOUNT_FILES, Container
-from lab.logs.inputs.variables import LAB_BROKER_HOST
+from lab.logs.inputs.stand_in_values import LAB_BROKER_HOST
 
 TRUST_STORE = "/etc/ssl/certs/ca-certificates.crt"
 """Go, OpenSSL and librdkafka look here on Debian and Alpine, and wherever SSL_CERT_FILE points."""
@@ -30,8 +21,6 @@ FLUENT_BIT_TRUST_STORE = "/etc/ssl/certs/ca-bundle.crt"
 """Fluent Bit's own TLS client reads this file instead, and ignores SSL_CERT_FILE
 (include/fluent-bit/tls/flb_tls_info.h)."""
 
-_Owner = Literal["ca", "broker", "client"]  # "broker" stands for the lab's HTTP servers too.
-_CA_NAME = "Cascade Lab CA"
 _LAB_BROKER_NAMES = ("kafka", "kafka.lab", "kafka.lab.svc", LAB_BROKER_HOST)
 _DESCRIPTION_BY_ROLE = {
     "ca": "the lab's CA certificate",
@@ -48,7 +37,7 @@ def supply_certificates(container: Container, settings: Settings) -> BrokerCerti
     _replace_tls_files(container, settings)
     if settings.public_ca:
         _replace_trust_store(container, settings)
-    return _server_certificate(settings)
+    return _certificate_for_servers(settings)
 
 
 def _replace_tls_files(container: Container, settings: Settings) -> None:
@@ -68,7 +57,7 @@ def _replace_tls_files(container: Container, settings: Settings) -> None:
             roles_by_path.setdefault(file.value, []).append(file.role)
 
     for path, roles in roles_by_path.items():
-        pems = [_client_pem(role) for role in sorted(roles, key=_ORDER_IN_FILE.index)]
+        pems = [client_pem(role) for role in sorted(roles, key=_ORDER_IN_FILE.index)]
         container.provide_file(path, "".join(pems))
 
         contents = join_with_and([_DESCRIPTION_BY_ROLE[role] for role in roles])
@@ -77,9 +66,9 @@ def _replace_tls_files(container: Container, settings: Settings) -> None:
 
 def _replace_trust_store(container: Container, settings: Settings) -> None:
     """Make a shipper that relies on the public CAs of its image trust the lab's CA."""
-    container.provide_file(TRUST_STORE, _client_pem("ca"))
+    container.provide_file(TRUST_STORE, client_pem("ca"))
     if settings.http_outputs:
-        container.provide_file(FLUENT_BIT_TRUST_STORE, _client_pem("ca"))
+        container.provide_file(FLUENT_BIT_TRUST_STORE, client_pem("ca"))
 
     variable = {"name": "SSL_CERT_FILE", "value": TRUST_STORE}
     container.spec["env"] = [*container.env_without("SSL_CERT_FILE"), variable]
@@ -89,7 +78,7 @@ def _replace_trust_store(container: Container, settings: Settings) -> None:
     )
 
 
-def _server_certificate(settings: Settings) -> BrokerCertificate | None:
+def _certificate_for_servers(settings: Settings) -> BrokerCertificate | None:
     """Issue one certificate for all names under which the shipper reaches the lab's servers."""
     tls_hosts = []
     for output in settings.http_outputs:
@@ -99,9 +88,8 @@ def _server_certificate(settings: Settings) -> BrokerCertificate | None:
         return None
 
     broker_hosts = [broker.host for broker in settings.brokers]
-    names = dict.fromkeys([*broker_hosts, *tls_hosts, *settings.server_names, *_LAB_BROKER_NAMES])
-    certificate = _issue("broker", tuple(names))
-    return BrokerCertificate(_client_pem("ca"), certificate, _private_key_pem("broker"))
+    hosts = [*broker_hosts, *tls_hosts, *settings.server_names, *_LAB_BROKER_NAMES]
+    return server_certificate(hosts)
 
 
 def _files_of_other_plugins(container: Container, settings: Settings) -> list[TlsFile]:
@@ -123,6 +111,7 @@ def _files_of_other_plugins(container: Container, settings: Settings) -> list[Tl
 
 
 def _guess_role(path: str, content: str = "") -> TlsRole:
+    """Tell a file's role by its content or name: `tls.key`, `root-ca.pem` or `client.crt`."""
     name = posixpath.basename(path).lower()
     if "PRIVATE KEY" in content or "key" in name:
         return "key"
@@ -146,80 +135,8 @@ def _with_lab_pem(text: str, file: TlsFile) -> str:
     def replacement(old_pem: re.Match[str]) -> str:
         first_break = re.search(f"-----({_PEM_LINE_BREAK})", old_pem[0])
         line_break = first_break[1] if first_break else "\n"
-        return line_break.join(_client_pem(file.role).splitlines())
+        return line_break.join(client_pem(file.role).splitlines())
 
     words = file.value.replace("\\n", "\n").split()
-    return re.sub(_PEM_LINE_BREAK.join(map(re.escape, words)), replacement, text)
-
-
-def _client_pem(role: TlsRole) -> str:
-    if role == "key":
-        return _private_key_pem("client")
-    return _issue("ca" if role == "ca" else "client", ())
-
-
-@functools.cache
-def _private_key(owner: _Owner) -> rsa.RSAPrivateKey:  # noqa: ARG001 - It selects the cached key.
-    """Return an owner's key. It is an RSA key, because Fluentd's Kafka client reads no other."""
-    return rsa.generate_private_key(public_exponent=65537, key_size=2048)
-
-
-def _private_key_pem(owner: _Owner) -> str:
-    pem = _private_key(owner).private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )
-    return pem.decode()
-
-
-@functools.cache
-def _issue(owner: _Owner, hosts: Sequence[str]) -> str:
-    """Return an owner's certificate for these hosts, signed by the lab's CA, as PEM text."""
-    now = datetime.datetime.now(datetime.UTC)
-    is_ca = owner == "ca"
-    public_key = _private_key(owner).public_key()
-    ca_key = _private_key("ca")
-
-    usage = x509.KeyUsage(
-        digital_signature=True,
-        content_commitment=False,
-        key_encipherment=not is_ca,
-        data_encipherment=False,
-        key_agreement=False,
-        key_cert_sign=is_ca,
-        crl_sign=is_ca,
-        encipher_only=False,
-        decipher_only=False,
-    )
-    subject = _common_name(_CA_NAME if is_ca else owner)
-    issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key())
-    builder = (
-        x509.CertificateBuilder(_common_name(_CA_NAME), subject, public_key)
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - datetime.timedelta(days=1))  # A node's clock may differ.
-        .not_valid_after(now + datetime.timedelta(days=30))
-        .add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
-        .add_extension(usage, critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
-        .add_extension(issuer_id, critical=False)
-    )
-
-    if not is_ca:
-        purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-        builder = builder.add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
-    if hosts:
-        names = [_alternative_name(host) for host in hosts if host.isascii()]
-        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-
-    certificate = builder.sign(ca_key, hashes.SHA256())
-    return certificate.public_bytes(serialization.Encoding.PEM).decode()
-
-
-def _common_name(name: str) -> x509.Name:
-    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-
-
-def _alternative_name(host: str) -> x509.GeneralName:
-    try:
-        return x509.IPAddress(ipaddress.ip_address(host))
-    except ValueError:
-        return x509.DNSName(str(host))
+    old_pem_pattern = _PEM_LINE_BREAK.join(map(re.escape, words))
+    return re.sub(old_pem_pattern, replacement, text)

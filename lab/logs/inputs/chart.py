@@ -1,7 +1,6 @@
 """Renders a Helm chart with its values, and reads single files of a chart.
 
-The lab runs `helm template` without a kubeconfig, so Helm never sees a cluster. Helm's errors can
-quote the values, so everything that may be a secret is removed from them.
+The lab runs `helm template` without a kubeconfig, so Helm never sees a cluster.
 """
 
 import json
@@ -18,17 +17,15 @@ from typing import Any
 
 from lab.adapters import shell
 from lab.core.errors import Refused, Unavailable
-from lab.logs.deployment import redact
-from lab.logs.formats.text import TextFile, decode, section, strings
-from lab.logs.formats.yaml_files import yaml_config, yaml_documents
+from lab.logs.formats.text import TextFile, decode, section
+from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.inputs import overlay
-from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree
 from lab.logs.inputs.draft import dns_label
+from lab.logs.inputs.helm_errors import helm_error
 from lab.logs.inputs.manifests import (
     INPUT_BYTES_MAX,
     RENDER_TIMEOUT_S,
     read_text_file,
-    shown_path,
     without_pull_messages,
 )
 from lab.logs.inputs.release import Origin, Release, WrappedValues
@@ -37,20 +34,8 @@ from lab.logs.inputs.selection import SERVED_KINDS
 KUBERNETES_VERSION = "1.34.3"
 """Charts choose API versions by this. A test keeps it equal to the version of the lab's nodes."""
 
-_ADVICE_BY_PHRASE = {
-    "missing in charts/": "download the chart's dependencies: helm dependency update {chart}",
-    "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
-    "invalid release name": (
-        "give the release a valid name; the lab does not fill in the placeholders of other tools"
-    ),
-    "schema": "correct these values; the chart lists its own: helm show values {chart}",
-}
-_DOWNLOAD_ERROR = re.compile(
-    r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp"
-    r"|Get \"|Error: repo "
-)
-_NOISE_IN_ERROR = re.compile(r"Use --debug|WARNING|level=(?:WARN|ERROR)")
 _VERSION_OR_SUFFIX = re.compile(r"(-v?[0-9]+\.[0-9].*|[:@].*|\.tgz|\.tar\.gz)$")
+"""This matches what follows the name in `vector-0.46.0.tgz`, `vector:0.46.0` or `vector.tgz`."""
 
 
 class _InlineValues(WrappedValues):
@@ -70,7 +55,7 @@ def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
 def render(release: Release, helm: str) -> TextFile:
     """Return the manifests of a release. `helm` is the path of the program."""
     for file in release.values:
-        if "mac" in section(yaml_config(file), "sops"):
+        if "mac" in section(yaml_config(file), "sops"):  # SOPS adds this key to what it encrypts.
             advice = "give the chart, and the decrypted values with: -f <(sops --decrypt FILE)"
             raise Refused(f"use {file.label} as values", "SOPS has encrypted it", advice)
 
@@ -88,7 +73,7 @@ def render(release: Release, helm: str) -> TextFile:
         result = _run_helm(helm, replace(release, chart=chart), command, [release.name])
 
     if result.code:
-        raise _helm_error(release, result.err)
+        raise helm_error(release, result.err)
     return TextFile("", f"the output of {release.label}", without_pull_messages(result.out))
 
 
@@ -120,11 +105,13 @@ def _read_from_archive(path: Path, name: str) -> bytes | None:
 
 def local_chart(release: Release, folder: Path, helm: str) -> Path:
     """Return a chart's folder or archive. A remote chart is downloaded into the empty `folder`."""
-    if not release.is_local:
-        result = _run_helm(helm, release, ["pull", f"--destination={folder}"])
-        if result.code:
-            raise _helm_error(release, result.err)
-    return next(folder.iterdir(), Path(release.chart))  # For a local chart, the folder is empty.
+    if release.is_local:
+        return Path(release.chart)
+
+    result = _run_helm(helm, release, ["pull", f"--destination={folder}"])
+    if result.code:
+        raise helm_error(release, result.err)
+    return next(folder.iterdir(), Path(release.chart))
 
 
 def default_values(release: Release, helm: str) -> dict[str, Any]:
@@ -162,18 +149,6 @@ def chart_content(chart: Path) -> Iterator[bytes]:
     for path in [chart, chart / "Chart.yaml", chart / "values.yaml", *nested]:
         if path.is_file():
             yield overlay.read_bytes(path)
-
-
-def without_login(text: str) -> str:
-    """Return a text without the user and the password of the URLs in it."""
-    return re.sub(r"://[^/\s]*@", "://", text)
-
-
-def possible_secrets(values: Any) -> set[str]:
-    """Return the values that are more than a plain word. A chart may put any into a Secret."""
-    texts = {text.strip() for text in strings(values)}
-    long_texts = {text for text in texts if len(text) >= SECRET_LENGTH_MIN}
-    return {text for text in long_texts if not re.fullmatch(r"[a-z]{1,11}", text)}
 
 
 def _write_values(release: Release, folder: Path) -> list[str]:
@@ -224,50 +199,3 @@ def _run_helm(
             cause = f"it did not end within {RENDER_TIMEOUT_S:.0f} s"
         advice = "check that helm runs, and can reach the chart"
         raise Unavailable(f"run helm for {release.label}", cause, advice) from None
-
-
-def _helm_error(release: Release, stderr: str) -> Refused:
-    """Return the error for a failed command of Helm, without any secret."""
-    message = redact(_short_message(stderr), _secrets_of(release))
-    advice = _advice_for(release, stderr)
-    cause = f"helm: {without_login(message)}"
-    return Refused(f"render {release.label}", cause, without_login(advice))
-
-
-def _short_message(stderr: str) -> str:
-    lines = [line for line in stderr.splitlines() if line.strip()]
-    lines = [line for line in lines if not _NOISE_IN_ERROR.match(line)]
-    message = "\n         ".join(lines[:12]).removeprefix("Error: ")
-
-    # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of a value
-    # that it cannot convert. Both may show a secret.
-    return re.sub(r"map\[.*|`[^`]*`", "...", message)[:1500]
-
-
-def _secrets_of(release: Release) -> set[str]:
-    secrets = set(release.secrets)
-    for file in release.values:
-        secrets.update(credentials_in_tree(yaml_documents(file)))
-    secrets |= possible_secrets([yaml_config(file) for file in release.values])
-
-    for _, assignment in release.settings:
-        key, _, value = assignment.partition("=")
-        secrets.update(credentials_in_tree({key: value}))
-
-        # Helm splits an assignment at its commas, and quotes a piece that has no equals sign.
-        pieces = assignment.split(",")
-        values_of_pieces = [piece.rpartition("=")[2] for piece in pieces]
-        secrets |= possible_secrets([value, *values_of_pieces])
-        secrets.update(piece for piece in pieces[1:] if "=" not in piece)
-    return secrets
-
-
-def _advice_for(release: Release, stderr: str) -> str:
-    if release.advice and not release.is_local and _DOWNLOAD_ERROR.search(stderr):
-        return release.advice
-
-    chart = shown_path(Path(release.chart)) if release.is_local else release.chart
-    for phrase, advice in _ADVICE_BY_PHRASE.items():
-        if phrase in stderr:
-            return advice.format(chart=chart)
-    return "correct the values or the chart"

@@ -20,27 +20,21 @@ from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.formats.text import TextFile, mistake
 from lab.logs.inputs.config_checks import read_checked
 from lab.logs.inputs.container import Container, node_folder_volume
-from lab.logs.inputs.draft import (
-    METADATA_RULES,
-    NODE_STATE_FOLDER,
-    Draft,
-    cluster_role,
-    dns_label,
-    new_object,
-)
+from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, dns_label, new_object
 from lab.logs.inputs.globs import fixed_folder, is_within
 from lab.logs.inputs.local_files import CONFIG_BYTES_MAX, LocalFiles
 from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.logs.inputs.manifests import read_text_file
+from lab.logs.inputs.permissions import METADATA_RULES, cluster_role
 from lab.logs.inputs.programs import is_other_program, other_program_title
-from lab.logs.inputs.variables import (
+from lab.logs.inputs.stand_in_values import (
     KNOWN_AT_RUN_TIME,
     LAB_BROKER,
     POD_LOG_LINKS,
     POD_LOGS,
     STATE_FOLDER,
-    ContainerVariables,
 )
+from lab.logs.inputs.variables import ContainerVariables
 from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import SHIPPERS
 
@@ -56,17 +50,12 @@ _IMAGE_FOLDERS = (
 
 @dataclass(frozen=True, slots=True, repr=False)
 class InspectedConfig:
-    """Holds what a config file says.
-
-    Args:
-        files: the config and the files that it refers to, with their paths in the container.
-        unknown_variables: the used variables that are neither given nor have a default.
-    """
+    """Holds what a config file says."""
 
     settings: Settings
-    files: tuple[TextFile, ...]
+    files: tuple[TextFile, ...]  # The config and its includes, with their paths in the container.
     used_variables: frozenset[str]
-    unknown_variables: tuple[str, ...]
+    unknown_variables: tuple[str, ...]  # Used, but neither given nor with a default.
 
 
 def inspect_config(path: Path, program: str, variables: Mapping[str, str]) -> InspectedConfig:
@@ -118,29 +107,35 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
 
 def _recognise_format(file: TextFile, program: str) -> Format:
     """Return the format that the user names with --program, or else the one that the text has."""
-    if program and not is_other_program(program):
+    if is_other_program(program):
+        raise _cannot_start_error(file)
+    if program:
         return format_named(program)
 
-    tried = f"use {file.label}"
     formats = formats_of_config(file.text)
-    other_program = other_program_title("", [file.text])
-    if program or (other_program and not formats):
-        program_title = other_program or "another program"
-        cause = f"it is only a config, and the lab does not know how to start {program_title}"
-        raise Refused(tried, cause, "give the chart or the manifests with its DaemonSet")
-
     if len(formats) == 1:
         return formats[0]
+
+    tried = f"use {file.label}"
     if formats:
         titles = " or ".join(candidate.title for candidate in formats)
         advice = f"name its program: --program {formats[0].name}"
         raise Refused(tried, f"it could be a config of {titles}", advice)
+    if other_program_title("", [file.text]):
+        raise _cannot_start_error(file)
 
     advice = "give the shipper's chart, manifests or config"
     if not file.text.strip():
         raise Refused(tried, "it is empty", advice)
     titles = ", ".join(known.title for known in FORMATS.values())
     raise Refused(tried, f"it is neither manifests nor a config of {titles}", advice)
+
+
+def _cannot_start_error(file: TextFile) -> Refused:
+    program = other_program_title("", [file.text]) or "another program"
+    cause = f"it is only a config, and the lab does not know how to start {program}"
+    advice = "give the chart or the manifests with its DaemonSet"
+    return Refused(f"use {file.label}", cause, advice)
 
 
 def _inspect(
@@ -199,6 +194,7 @@ def _refuse_misspelt_variables(
 
 
 def _path_in_container(file: TextFile, config_format: Format) -> str:
+    """Return the path at which the program expects its config, with a fitting extension."""
     stem, suffix = posixpath.splitext(config_format.default_config)
     lines = [line.lstrip() for line in file.lines()]
 
@@ -211,19 +207,6 @@ def _path_in_container(file: TextFile, config_format: Format) -> str:
         if has_toml_table or file.label.lower().endswith(".toml"):
             suffix = ".toml"
     return stem + suffix
-
-
-def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
-    """Return a container for a program, with the image and command of `SHIPPERS` if it is there."""
-    spec: Object = {"name": config_format.name}
-    if stock := SHIPPERS.get(config_format.name):
-        spec.update(image=stock.image, command=list(stock.command))
-    else:
-        spec.update(image=config_format.image, args=list(config_format.arguments))
-
-    spec["env"] = container_env(variables)
-    spec["resources"] = {kind: dict(amounts) for kind, amounts in DAEMON_SET_RESOURCES.items()}
-    return spec
 
 
 def _shipper_container_spec(
@@ -245,8 +228,21 @@ def _shipper_container_spec(
     return spec
 
 
-def _daemon_set(namespace: str, name: str, container_spec: Object) -> Object:
-    spec = daemon_set_spec(name, {}, {"serviceAccountName": name, "containers": [container_spec]})
+def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
+    """Return a container for a program, with the image and command that the lab has for it."""
+    spec: Object = {"name": config_format.name}
+    if stock := SHIPPERS.get(config_format.name):
+        spec.update(image=stock.image, command=list(stock.command))
+    else:
+        spec.update(image=config_format.image, args=list(config_format.arguments))
+
+    spec["env"] = container_env(variables)
+    spec["resources"] = {kind: dict(amounts) for kind, amounts in DAEMON_SET_RESOURCES.items()}
+    return spec
+
+
+def _daemon_set(namespace: str, name: str, container: Object) -> Object:
+    spec = daemon_set_spec(name, {}, {"serviceAccountName": name, "containers": [container]})
     return new_object("DaemonSet", namespace, name, "apps/v1") | {"spec": spec}
 
 

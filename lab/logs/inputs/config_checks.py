@@ -13,17 +13,18 @@ from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import mistake
 from lab.logs.formats.tree import Setting
-from lab.logs.inputs.unfilled_values import placeholder_warnings, refuse_guesses
+from lab.logs.inputs.placeholders import placeholder_warnings
+from lab.logs.inputs.unfilled_values import refuse_guesses
 from lab.logs.inputs.variables import ContainerVariables
 
 _DOCKER_ONLY_INPUTS = {
+    # (program, input): (what the input does, the input to use instead)
     ("filebeat", "docker"): (
         "reads Docker's JSON files",
         "`container` or `filestream` with the path /var/log/containers/*.log",
     ),
     ("vector", "docker_logs"): ("reads from the Docker daemon", "`kubernetes_logs`"),
 }
-"""This maps `(program, input)` to what the input does, and to the input to use instead."""
 
 
 class NoOutput(Refused):

@@ -1,30 +1,27 @@
 """Finds a program's main config in its container, in the way that the program itself does.
 
-First the program's command line is worked out, also if a shell script starts it. Its options name
-the config, or else its variables do, or else the default of its format applies. A relative name is
-tried in each folder where it may start. Since the lab cannot see an image's own entry point, the
-last resort is the only mounted file that looks like the config, with a warning.
+The program's options name the config, or else its variables do, or else the default of its format
+applies. A relative name is tried in each folder where it may start. Since the lab cannot see an
+image's own entry point, the last resort is the only mounted file that looks like the config.
 """
 
-import itertools
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from pathlib import PurePosixPath
+from typing import NamedTuple
 
 from lab.core.errors import Refused
 from lab.logs.formats.format import Format
 from lab.logs.formats.reader import option_values
 from lab.logs.formats.table import formats_of_config
 from lab.logs.formats.text import Text
+from lab.logs.inputs.command_line import CommandLine, read_command_line
 from lab.logs.inputs.container import Container, projections
 from lab.logs.inputs.draft import title
 from lab.logs.inputs.variables import ContainerVariables
 
-_SHELLS = ("sh", "ash", "bash", "dash")
-_SHELL_VARIABLE = re.compile(r"\$\{(?P<braces>\w+)(?::?-(?P<default>[^}]*))?\}|\$(?P<bare>\w+)")
-_ALL_SCRIPT_ARGUMENTS = re.compile(r'"?\$[@*]"?')
 _OTHER_PROVIDER = re.compile(r"[a-z][a-z0-9+]+:")
 """The Collector also takes a config from `env:`, `yaml:`, `https:` and other providers."""
 _SKIP_CONFIG_OPTIONS = "--program other --destination KIND=URL"
@@ -33,29 +30,28 @@ _SKIP_CONFIG_OPTIONS = "--program other --destination KIND=URL"
 
 @dataclass(slots=True, repr=False)
 class ConfigLocation:
-    """Holds how a container starts its program.
+    """Holds the paths or patterns of the main config files, and warnings about what was assumed."""
 
-    Args:
-        arguments: the program's command line, with its variables expanded.
-        paths: the absolute paths or patterns of the main config files.
-        warnings: a sentence for each thing that the lab assumes or does not read.
-    """
-
-    arguments: list[str]
-    working_folder: str
+    command: CommandLine
     paths: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
+
+
+class _Search(NamedTuple):
+    """Says where to look for one config: at `paths`, best first, or else for a similar path."""
+
+    paths: list[str]
+    is_similar: Callable[[str], bool]
 
 
 def locate_config(
     container: Container, variables: ContainerVariables, config_format: Format
 ) -> ConfigLocation:
     """Locate the main config files. Refuse one that is in no ConfigMap or Secret of the input."""
-    location = _read_command_line(container, variables, config_format)
-    names = list(_named_configs(location.arguments, variables, config_format))
+    command = read_command_line(container, variables, config_format)
+    names = _named_configs(command.arguments, variables, config_format)
     file_names = [name for name in names if not _OTHER_PROVIDER.match(name)]
     providers = [name.partition(":")[0] for name in names if name not in file_names]
-
     if providers and not file_names:
         raise Refused(
             f"use {container.draft.label}",
@@ -63,111 +59,34 @@ def locate_config(
             "and the lab reads only files",
             f"mount the config from a ConfigMap, or leave it unread: {_SKIP_CONFIG_OPTIONS}",
         )
+
+    location = ConfigLocation(command)
     for provider in providers:
         location.warnings.append(
             f"The lab does not read the part of the config that comes from `{provider}:`."
         )
 
-    for name in file_names or [""]:  # The empty name stands for the format's default config.
-        paths = _possible_paths(name, location, config_format)
-        if path := next(filter(container.find, paths), None):
+    searches = [_search_for_name(name, command, config_format) for name in file_names]
+    for search in searches or [_search_for_default(command, config_format)]:
+        if path := next(filter(container.find, search.paths), None):
             location.paths.append(path)
-        elif path := _only_mounted_config(container, config_format, name):
-            location.paths.append(path)
-            location.warnings.append(
-                "No argument has the config's full path, "
-                f"so the lab assumes that the image starts with {path}."
-            )
-        else:
-            raise _not_found_error(container, config_format, paths[0], location.arguments)
+            continue
+
+        similar = list(filter(search.is_similar, _mounted_configs(container, config_format)))
+        if len(similar) != 1:
+            raise _not_found_error(container, config_format, search.paths[0], command.arguments)
+        location.paths += similar
+        location.warnings.append(
+            "No argument has the config's full path, "
+            f"so the lab assumes that the image starts with {similar[0]}."
+        )
     return location
-
-
-def _read_command_line(
-    container: Container, variables: ContainerVariables, config_format: Format
-) -> ConfigLocation:
-    """Return the program's arguments and working folder, also if a shell script starts it."""
-    words = [variables.expand(word) for word in container.command_line]
-    folder = container.spec.get("workingDir") or "/"
-    if script := _script_text(container, words):
-        commands = _split_script(script, variables)
-        words, folder = _find_start_command(commands, folder, config_format)
-
-    # A short option may be joined to its path, as in `-c/etc/fluent-bit.conf`.
-    path_options = (*config_format.config_options, *config_format.working_folder_options)
-    prefixes = tuple(f"{option}/" for option in path_options if len(option) == 2)
-    words = [f"{word[:2]}={word[2:]}" if word.startswith(prefixes) else word for word in words]
-
-    folder_changes = option_values(words, config_format.working_folder_options)
-    return ConfigLocation(words, posixpath.join(folder, *folder_changes))
-
-
-def _script_text(container: Container, words: Sequence[str]) -> str:
-    """Return the inline or mounted shell script that a command line runs, or an empty text."""
-    after_shell = _words_after_shell(words)
-    has_shell = after_shell is not None
-    command = words if after_shell is None else after_shell
-
-    mounted_paths = container.keys()
-    files = container.find(command[0]) if command and command[0] in mounted_paths else []
-    if files and (has_shell or files[0].text.startswith("#!")):
-        arguments = " ".join(command[1:])
-        return _ALL_SCRIPT_ARGUMENTS.sub(lambda _: arguments, "\n".join(files[0].lines()))
-    return " ".join(command) if has_shell else ""
-
-
-def _words_after_shell(words: Sequence[str]) -> list[str] | None:
-    """Return what follows a shell and its options, or None if the command line has no shell."""
-    for index, word in enumerate(words):
-        if posixpath.basename(word) in _SHELLS:
-            return list(itertools.dropwhile(lambda rest: rest.startswith("-"), words[index + 1 :]))
-    return None
-
-
-def _split_script(script: str, variables: ContainerVariables) -> list[list[str]]:
-    """Split a script into commands and their words. Even a quoted space separates words."""
-    values = variables.values(from_secrets=False)
-
-    def value_of(variable: re.Match[str]) -> str:
-        name = variable["braces"] or variable["bare"]
-        return values.get(name, variable["default"] or variable[0])
-
-    expanded = _SHELL_VARIABLE.sub(value_of, script.replace("\\\n", " "))
-    commands = []
-    for command in re.split(r"&&|\|\||[;\n]", expanded):
-        words = [word.strip("\"'") for word in command.split()]
-        commands.append(words)
-    return commands
-
-
-def _find_start_command(
-    commands: Sequence[list[str]], folder: str, config_format: Format
-) -> tuple[list[str], str]:
-    """Return the last command of a script that starts the program, and the folder that it runs in.
-
-    If no command clearly starts the program, the words of all commands count as its arguments.
-    """
-    start = list(itertools.chain(*commands)), folder
-    for command in commands:
-        if _starts_program(command, config_format):
-            start = command, folder
-        if len(command) == 2 and command[0] == "cd":
-            folder = posixpath.join(folder, command[1])
-    return start
-
-
-def _starts_program(command: Sequence[str], config_format: Format) -> bool:
-    for word in command:
-        is_assignment = re.match(r"\w+=", word)
-        if word != "exec" and not is_assignment:
-            return bool(config_format.program_pattern.search(posixpath.basename(word)))
-    return False
 
 
 def _named_configs(
     arguments: Sequence[str], variables: ContainerVariables, config_format: Format
-) -> Iterator[str]:
-    """Yield the configs that the options, or else the variables, name. A folder becomes `DIR/*`."""
+) -> list[str]:
+    """Return the configs that the options, or else the variables, name. A folder gives `DIR/*`."""
     config_values = option_values(arguments, config_format.config_options)
     files = [value.removeprefix("file:") for value in config_values]
     folders = list(option_values(arguments, config_format.folder_options))
@@ -176,24 +95,30 @@ def _named_configs(
         if config_format.folder_variable:
             folders = [variables.get(Text(config_format.folder_variable), "", "")]
 
-    # Only Vector has options for folders, and only Vector takes lists. "\0" splits nothing.
-    separator = "," if config_format.folder_options else "\0"
-    for value in files:
-        yield from (name for name in value.split(separator) if name)
-    for value in folders:
-        yield from (f"{name}/*" for name in value.split(separator) if name)
+    # Only Vector has options for folders, and only Vector takes lists such as `a.yaml,b.yaml`.
+    if config_format.folder_options:
+        files = ",".join(files).split(",")
+        folders = ",".join(folders).split(",")
+    return [*filter(None, files), *(f"{folder}/*" for folder in folders if folder)]
 
 
-def _possible_paths(name: str, location: ConfigLocation, config_format: Format) -> list[str]:
-    """Return the paths that a config's name may mean, best first. An empty name is the default."""
-    default_folder, default_name = posixpath.split(config_format.default_config)
-    base_folder = _base_folder(location.arguments, config_format)
-    if not name:
-        return [posixpath.normpath(posixpath.join(base_folder or default_folder, default_name))]
+def _search_for_name(name: str, command: CommandLine, config_format: Format) -> _Search:
+    default_folder = posixpath.dirname(config_format.default_config)
+    working_folder = "" if command.working_folder == "/" else command.working_folder
+    best_folder = _base_folder(command.arguments, config_format) or working_folder or default_folder
 
-    working_folder = "" if location.working_folder == "/" else location.working_folder
-    folders = [base_folder or working_folder or default_folder, default_folder, "/"]
-    return [posixpath.normpath(posixpath.join(folder, name)) for folder in folders]
+    folders = (best_folder, default_folder, "/")
+    paths = [posixpath.normpath(posixpath.join(folder, name)) for folder in folders]
+    return _Search(paths, is_similar=lambda path: path.endswith(f"/{name}"))
+
+
+def _search_for_default(command: CommandLine, config_format: Format) -> _Search:
+    default_folder, name = posixpath.split(config_format.default_config)
+    folder = _base_folder(command.arguments, config_format) or default_folder
+
+    paths = [posixpath.normpath(posixpath.join(folder, name))]
+    usual_stems = (PurePosixPath(name).stem, config_format.name)
+    return _Search(paths, is_similar=lambda path: PurePosixPath(path).stem in usual_stems)
 
 
 def _base_folder(arguments: Sequence[str], config_format: Format) -> str:
@@ -202,20 +127,6 @@ def _base_folder(arguments: Sequence[str], config_format: Format) -> str:
         if folders := list(option_values(arguments, [option])):
             return folders[0]
     return ""
-
-
-def _only_mounted_config(container: Container, config_format: Format, name: str) -> str | None:
-    """Return the only mounted config with this name, or with a usual name if `name` is empty.
-
-    The folder is ignored, because it differs between images.
-    """
-    mounted = _mounted_configs(container, config_format)
-    if name:
-        fitting = [path for path in mounted if path.endswith(f"/{name}")]
-    else:
-        usual_stems = (PurePosixPath(config_format.default_config).stem, config_format.name)
-        fitting = [path for path in mounted if PurePosixPath(path).stem in usual_stems]
-    return fitting[0] if len(fitting) == 1 else None
 
 
 def _mounted_configs(container: Container, config_format: Format) -> list[str]:

@@ -7,25 +7,17 @@ changed in place. The files of the image are unknown.
 
 import posixpath
 import re
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile
-from lab.logs.inputs.draft import Draft, pod_spec, text_field
+from lab.logs.inputs.draft import Draft, Key, pod_spec, text_field
 from lab.logs.inputs.globs import is_within, matches
 
 SERVICE_ACCOUNT_FILES = "/secrets/kubernetes.io/"
 """This is a part of each path at which Kubernetes mounts its own token and CA certificate."""
-
-
-@dataclass(frozen=True, slots=True)
-class Key:
-    """Names one value of a Secret or a ConfigMap: the object's kind and name, and the key in it."""
-
-    kind: str
-    name: str
-    key: str
 
 
 class Mount(NamedTuple):
@@ -40,9 +32,18 @@ class Mount(NamedTuple):
         """Return the part of the volume that is mounted, or an empty text for all of it."""
         return str(self.entry.get("subPath", ""))
 
+    def path_in_volume(self, path: str) -> str:
+        """Translate a path in the container: with a mount at /etc/app, /etc/app/a/b gives a/b."""
+        below_mount = posixpath.relpath(path, self.path or "/")
+        return posixpath.normpath(posixpath.join(self.sub_path, below_mount))
+
 
 class Projection(NamedTuple):
-    """Names a Secret or a ConfigMap in a volume. An empty `keys_by_file` mounts all its keys."""
+    """Names a Secret or a ConfigMap in a volume.
+
+    `keys_by_file` has the volume's `items`, such as `{"tls/ca.pem": "ca"}`. Without any, each key
+    is mounted as a file of the same name.
+    """
 
     kind: str
     name: str
@@ -81,10 +82,13 @@ class Container:
         item = self.draft.find(kind, self.namespace, name) or {}
         return dict(item.get(text_field(kind), {}))
 
+    def text_of(self, key: Key) -> str:
+        return self.entries(key.kind, key.name).get(key.key, "")
+
     def store(self, key: Key, value: str) -> None:
         """Set a value of a Secret or a ConfigMap, and note that the lab has supplied it."""
         self.draft.editable_entries(key.kind, self.namespace, key.name)[key.key] = value
-        self.draft.supplied.add((key.kind, key.name, key.key))
+        self.draft.supplied.add(key)
 
     def mounts(self) -> list[Mount]:
         """Return the mounts, beginning with the deepest path."""
@@ -109,8 +113,7 @@ class Container:
             return None
 
         node_folder = mount.volume["hostPath"]["path"]
-        below_mount = posixpath.relpath(path, mount.path)
-        return posixpath.normpath(posixpath.join(node_folder, mount.sub_path, below_mount))
+        return posixpath.normpath(posixpath.join(node_folder, mount.path_in_volume(path)))
 
     def add_mount(self, path: str, source: Object, **options: str | bool) -> None:
         """Mount a new volume, such as `{"emptyDir": {}}`, in place of any mount at this path."""
@@ -126,13 +129,17 @@ class Container:
         keys_by_path = {}
         # The deepest mount comes last, because its files hide those of the mounts above it.
         for mount in reversed(self.mounts()):
-            for kind, name, selected in projections(mount.volume):
-                keys_by_file = selected or {key: key for key in self.entries(kind, name)}
-                for file, key in keys_by_file.items():
-                    if is_within(f"/{file}", f"/{mount.sub_path}"):
-                        path = f"{mount.path}/{file.removeprefix(mount.sub_path)}"
-                        keys_by_path[posixpath.normpath(path)] = Key(kind, name, key)
+            for file, key in self._files_of(mount.volume):
+                if is_within(f"/{file}", f"/{mount.sub_path}"):
+                    path = f"{mount.path}/{file.removeprefix(mount.sub_path)}"
+                    keys_by_path[posixpath.normpath(path)] = key
         return keys_by_path
+
+    def _files_of(self, volume: Object) -> Iterator[tuple[str, Key]]:
+        for kind, name, items in projections(volume):
+            keys_by_file = items or {key: key for key in self.entries(kind, name)}
+            for file, key in keys_by_file.items():
+                yield file, Key(kind, name, key)
 
     def find(self, pattern: str) -> list[TextFile]:
         """Return the files from Secrets and ConfigMaps that match a path or a glob pattern."""
@@ -167,8 +174,7 @@ class Container:
         lab's own Secret.
         """
         mount = self.mount_of(path)
-        below_mount = posixpath.relpath(path, mount.path or "/")
-        path_in_volume = posixpath.normpath(posixpath.join(mount.sub_path, below_mount))
+        path_in_volume = mount.path_in_volume(path)
 
         key = self.keys().get(path) or _key_for_new_file(mount.volume, path_in_volume)
         if key:
@@ -213,12 +219,15 @@ def projections(volume: Object) -> list[Projection]:
 
 
 def _as_sources(volume: Object) -> list[Object]:
-    """Return the content of any volume as the sources of a projected volume."""
+    """Return the content of any volume as the sources of a projected volume.
+
+    For example, `{"secret": {"secretName": "tls"}}` gives `[{"secret": {"name": "tls"}}]`.
+    """
     for field, name_field in (("secret", "secretName"), ("configMap", "name")):
         if field in volume:
-            written = volume[field]
-            options = {key: written[key] for key in ("items", "optional") if key in written}
-            return [{field: {"name": written[name_field], **options}}]
+            source = volume[field]
+            options = {key: source[key] for key in ("items", "optional") if key in source}
+            return [{field: {"name": source[name_field], **options}}]
     return list(volume.get("projected", {}).get("sources", ()))
 
 
@@ -226,8 +235,8 @@ def _key_for_new_file(volume: Object, file: str) -> Key | None:
     """Return the key that would appear as this file of a volume, if adding a key is enough."""
     if file == "." or "/" in file:
         return None
-    for kind, name, selected in projections(volume):
-        if not selected:
+    for kind, name, items in projections(volume):
+        if not items:
             return Key(kind, name, file)
     return None
 

@@ -19,7 +19,7 @@ CREDENTIAL_NAME = re.compile(
     r"(?i)(?:pass(?:w(?:or)?d|phrase)?|pwd|secret|token"
     r"|(?:api|access|private|shared|secret)[._-]?key)$"
 )
-"""This matches the name of a setting, a variable or a key that holds a credential."""
+"""This matches a name that holds a credential, such as sasl.password or API_KEY."""
 _HIDDEN_NAME = re.compile(
     CREDENTIAL_NAME.pattern
     + r"|(?:licen[cs]e|account|master|app)[._-]?key$|cloud[._-]?auth$|credentials?$"
@@ -40,10 +40,10 @@ _AUTHORIZATION = re.compile(
     r"|\bbearer(?:[ \t]+|%20))"
     r"([\w.~+/=:-]+)"
 )
-"""This matches the credential in an HTTP header, after a scheme such as Basic if there is one."""
+"""This captures `abc` in `Authorization: Basic abc`, `authorization=abc` and `Bearer%20abc`."""
 _AUTHORIZATION_SCHEMES = ("bearer", "splunk", "apikey", "digest")
 """In "Bearer ${TOKEN}", `_AUTHORIZATION` captures the scheme, which must not be hidden."""
-_URL_PASSWORD = re.compile(r"://[^\s/:@]{1,200}:([^\s/@]{1,200})@")
+_URL_PASSWORD = re.compile(r"://[^\s/:@]{1,200}:([^\s/@]{1,200})@")  # As in https://me:pw@host.
 
 
 def inline_credentials(text: str) -> Iterator[str]:
@@ -111,3 +111,15 @@ def secret_values(draft: Draft) -> set[str]:
         if len(value.strip()) >= SECRET_LENGTH_MIN:
             hidden |= {value.strip(), base64.b64encode(value.encode()).decode()}
     return hidden
+
+
+def possible_secrets(values: Any) -> set[str]:
+    """Return all but short values and plain words, because a chart may put any into a Secret."""
+    texts = {text.strip() for text in strings(values)}
+    long_texts = {text for text in texts if len(text) >= SECRET_LENGTH_MIN}
+    return {text for text in long_texts if not re.fullmatch(r"[a-z]{1,11}", text)}
+
+
+def without_login(text: str) -> str:
+    """Remove the login from each URL in a text: `https://me:pw@host` becomes `https://host`."""
+    return re.sub(r"://[^/\s]*@", "://", text)

@@ -6,7 +6,7 @@ the finished draft into a `Deployment`. The objects are plain dictionaries, as i
 """
 
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 
 from lab.logs.deployment import InputKind, Object
@@ -17,52 +17,41 @@ NAME_LENGTH_MAX = 40
 NODE_STATE_FOLDER = "/var/lib/lab-shippers"
 """Each deployment has a folder below this one on the nodes, for the volumes that the lab adds."""
 
-_METADATA_RESOURCES_BY_GROUP = {
-    "": ["pods", "namespaces", "nodes"],
-    "apps": ["replicasets", "deployments"],
-    "batch": ["jobs"],
-}
-METADATA_RULES = tuple(
-    {"apiGroups": [group], "resources": resources, "verbs": ["get", "list", "watch"]}
-    for group, resources in _METADATA_RESOURCES_BY_GROUP.items()
-)
-"""These RBAC rules let a shipper look up the metadata of pods, as the shippers' charts do."""
+
+@dataclass(frozen=True, slots=True)
+class Key:
+    """Names one value of a Secret or a ConfigMap: the object's kind and name, and the key in it."""
+
+    kind: str
+    name: str
+    key: str
 
 
 @dataclass(slots=True, repr=False)
 class Draft:
-    """Holds an input as objects. The text values of a Secret are in its `stringData`.
+    """Holds an input as objects. The text values of a Secret are in its `stringData`."""
 
-    Args:
-        label: the input's name in messages, such as "the chart ./vector".
-        name: the shipper's name in reports and in the objects that the lab adds.
-        content: the input's files. Their hash shows whether two tests had the same input.
-        program: the shipper's program, if it is known before the objects are searched.
-        file_labels: the user's name of a config file, by its path in the container.
-        supplied: the kind, name and key of each value that the lab put in a Secret or ConfigMap.
-        secrets: the values that no message or report may show.
-        namespace: the namespace of the Helm release or the wrapper, if there is one.
-        unknown_keys: a function that describes each key of the user's values that the chart lacks.
-            It may download the chart, so it is called only to explain an error.
-        release: the shipper's Helm release, if it has one.
-        warnings: a sentence for each of the user's files that seems to have no effect.
-    """
-
-    label: str
-    name: str
+    label: str  # The input's name in messages, such as "the chart ./vector".
+    name: str  # The shipper's name in reports, and in the objects that the lab adds.
     kind: InputKind
     objects: list[Object]
-    content: list[bytes]
-    program: str = ""
-    file_labels: dict[str, str] = field(default_factory=dict)
-    supplied: set[tuple[str, str, str]] = field(default_factory=set)
+    content: list[bytes]  # The input's files, whose hash identifies it in reports.
+    program: str = ""  # The shipper's program, if it is known before the objects are searched.
+    file_labels: dict[str, str] = field(default_factory=dict)  # The user's names, by mounted path.
+
+    # What the steps collect
+    supplied: set[Key] = field(default_factory=set)  # The values that the lab has set.
+    secrets: set[str] = field(default_factory=set)  # No message or report may show these.
     substitutions: list[str] = field(default_factory=list)  # What the lab has replaced or added.
     left_out: list[str] = field(default_factory=list)  # What the lab does not install.
-    secrets: set[str] = field(default_factory=set)
+    warnings: tuple[str, ...] = ()  # Which of the user's files seem to have no effect.
+
+    # What is known if Helm, Flux, Argo CD or a similar tool installs the input
     namespace: str = ""
-    unknown_keys: Callable[[], list[str]] = list  # Without a chart, the call returns [].
     release: Release | None = None
-    warnings: tuple[str, ...] = ()
+    describe_unknown_keys: Callable[[], list[str]] | None = None
+    """Lists the likely typos in the release's values. It may download the chart, so it is called
+    only to explain an error."""
 
     @property
     def lab_secret_name(self) -> str:
@@ -71,6 +60,9 @@ class Draft:
 
     def of_kind(self, *kinds: str) -> list[Object]:
         return [item for item in self.objects if item["kind"] in kinds]
+
+    def namespaces(self) -> set[str]:
+        return {namespace_of(item) for item in self.objects} - {""}
 
     def find(self, kind: str, namespace: str, name: str) -> Object | None:
         """Return the object with this identity. An empty namespace finds an object without one."""
@@ -143,15 +135,3 @@ def new_object(kind: str, namespace: str, name: str, api_version: str = "v1") ->
     if namespace:
         metadata["namespace"] = namespace
     return {"apiVersion": api_version, "kind": kind, "metadata": metadata}
-
-
-def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: str) -> list[Object]:
-    """Return a ClusterRole with these rules, and its binding to a service account."""
-    group = "rbac.authorization.k8s.io"
-    role = new_object("ClusterRole", "", name, f"{group}/v1")
-    role["rules"] = list(rules)
-
-    binding = new_object("ClusterRoleBinding", "", name, f"{group}/v1")
-    binding["roleRef"] = {"apiGroup": group, "kind": "ClusterRole", "name": name}
-    binding["subjects"] = [{"kind": "ServiceAccount", "name": account, "namespace": namespace}]
-    return [role, binding]

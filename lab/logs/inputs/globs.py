@@ -4,6 +4,7 @@ import re
 from fnmatch import fnmatchcase
 
 _ALTERNATIVES = re.compile(r"(?P<before>[^{]*)\{(?P<options>[^{}]*)\}(?P<after>.*)")
+"""This splits a name such as `app.{log,txt}.1` at its braces."""
 
 
 def is_within(path: str, folder: str) -> bool:
@@ -12,24 +13,23 @@ def is_within(path: str, folder: str) -> bool:
 
 
 def matches(pattern: str, path: str) -> bool:
-    """Return whether a path matches a glob pattern.
+    """Return whether a path matches a glob pattern, as /var/log/a/0.log does /var/**/*.{log,txt}.
 
     `*` stays within one folder, `**` spans any number of folders, and `{a,b}` offers a choice.
-
-    The pattern is read one part at a time. Since `**` can end anywhere, the match keeps every
-    position in the path that the parts so far can reach. It succeeds if the end is among them.
     """
     names = path.split("/")
-    positions = {0}
+
+    # Since `**` can end anywhere, keep every count of names that the parts so far can consume.
+    consumed = {0}
     for part in pattern.split("/"):
-        if not positions:
-            return False
         if part == "**":
-            positions = set(range(min(positions), len(names) + 1))
+            consumed = set(range(min(consumed), len(names) + 1))
         else:
-            remaining = positions - {len(names)}
-            positions = {index + 1 for index in remaining if _matches_name(part, names[index])}
-    return len(names) in positions
+            unfinished = consumed - {len(names)}
+            consumed = {count + 1 for count in unfinished if _matches_name(part, names[count])}
+        if not consumed:
+            return False
+    return len(names) in consumed
 
 
 def _matches_name(part: str, name: str) -> bool:

@@ -13,8 +13,10 @@ from lab.logs.writer_pods import LAB_NAMESPACE, LABELLED_NAMESPACE, NAME_LABEL, 
 
 _NAMESPACE_NAME_LABEL = "kubernetes.io/metadata.name"
 _POSITIVE_REQUIREMENT = re.compile(
-    r"(?:^|,)\s*(?P<key>[\w./-]+)\s*"
-    r"(?:==?\s*(?P<value>[\w.-]*)|\sin\s*\((?P<values>[^)]*)\))?\s*(?=,|$)"
+    r"(?:^|,)\s*(?P<key>[\w./-]+)\s*"  # team
+    r"(?:==?\s*(?P<value>[\w.-]*)"  # team=shop
+    r"|\sin\s*\((?P<values>[^)]*)\))?"  # team in (a, b)
+    r"\s*(?=,|$)"
 )
 
 
@@ -39,7 +41,7 @@ def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
 
 
 def _missing_labels(selector: str, labels: Mapping[str, str]) -> list[tuple[str, str]]:
-    """Return a key and a value for each requirement of a selector that the labels do not meet."""
+    """Return the labels to add so that a selector matches: `[("team", "a")]` for `team in (a)`."""
     # The values in `notin (a, b, c)` must not be taken for requirements.
     selector = re.sub(r"\snotin\s*\([^)]*\)", "!=", selector)
 

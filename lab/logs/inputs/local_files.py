@@ -29,7 +29,7 @@ class LocalFiles:
         if pattern == self.main.path:
             return [self.files_by_path.setdefault(pattern, self.main)]
 
-        for local_pattern, container_folder in self._places_to_search(pattern).items():
+        for local_pattern, container_folder in self._local_patterns(pattern).items():
             if files := self._read(local_pattern, container_folder):
                 return files
         return []
@@ -42,23 +42,24 @@ class LocalFiles:
         """Return an empty text, because a config that comes alone has no mounts."""
         return ""
 
-    def _places_to_search(self, pattern: str) -> dict[str, str]:
+    def _local_patterns(self, pattern: str) -> dict[str, str]:
         """Return the local patterns to try, each with the container's folder that it starts in."""
         main_folder = posixpath.dirname(self.main.path)
         relative = posixpath.relpath(pattern, main_folder)
-        places = {relative: main_folder}
+        folder_by_pattern = {relative: main_folder}
         if not relative.startswith(".."):
-            return places
+            return folder_by_pattern
 
         # The config may name a file's place in production, although it lies next to it in git.
         # So /etc/app/a.conf is also tried as etc/app/a.conf, app/a.conf and a.conf.
         parts = pattern.strip("/").split("/")
-        tail_count = len(parts)
-        if len(parts) > 1 and "*" in parts[-1]:
-            tail_count -= 1  # A wildcard is never tried without its folder.
-        for start in range(tail_count):
-            places["/".join(parts[start:])] = "/" + "/".join(parts[:start])
-        return places
+        for start in range(len(parts)):
+            folders = parts[:start]
+            tail = parts[start:]
+            is_bare_wildcard = folders and len(tail) == 1 and "*" in tail[0]
+            if not is_bare_wildcard:  # A wildcard is never tried without its folder.
+                folder_by_pattern["/".join(tail)] = "/" + "/".join(folders)
+        return folder_by_pattern
 
     def _read(self, local_pattern: str, container_folder: str) -> list[TextFile]:
         files = []

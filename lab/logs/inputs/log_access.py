@@ -13,16 +13,20 @@ from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.logs import NODE_LOG_FOLDERS, PODS_FOLDER
 from lab.logs.inputs.programs import shipper_title
 
-THROUGH_API = re.compile(r"(?m)^\s*loki\.source\.(?:kubernetes|podlogs)\s")
-"""These components of Alloy follow the pods' logs through the API server."""
+# The config of Grafana Alloy consists of components, such as `loki.write "default" {`.
 _ALLOY_COMPONENT = re.compile(
     r"(?m)^\s*(?:loki|otelcol|prometheus|pyroscope|beyla|discovery)\.[\w.]+ +\"\w+\" *\{"
 )
 _ALLOY_LOG_SOURCE = re.compile(
     r"(?m)^\s*(?:loki\.source\.(?:file|docker)\s|otelcol\.receiver\.file_?log|import\.|remotecfg)"
 )
+"""These components read log files, or load further config that the lab cannot see."""
+THROUGH_API = re.compile(r"(?m)^\s*loki\.source\.(?:kubernetes|podlogs)\s")
+"""These components follow the pods' logs through the API server."""
 _ONE_READER_PER_POD = re.compile(
-    r"spec\.nodeName|\bclustering\s*\{\s*enabled\s*=\s*true"
+    r"spec\.nodeName"  # A field selector,
+    r"|\bclustering\s*\{\s*enabled\s*=\s*true"  # clustering,
+    # or a relabeling rule that keeps the pods of one node.
     r"|rule\s*\{(?=[^}]*__meta_kubernetes_pod_node_name)(?=[^}]*action\s*=\s*\"keep(?:equal)?\")"
 )
 
@@ -31,10 +35,8 @@ class LogAccess(IntEnum):
     """Ranks the signs that a container reads the pods' logs."""
 
     NONE = 0
-    WHOLE_NODE = 1
-    """The container mounts the node's root or /var, as exporters of metrics do."""
-    LOG_FOLDER = 2
-    """The container mounts a folder of logs, as some other agents do too."""
+    WHOLE_NODE = 1  # It mounts the node's root or /var, as exporters of metrics do.
+    LOG_FOLDER = 2  # It mounts a folder of logs, as some other agents do too.
     CERTAIN = 3  # The image is a known shipper's, or the config shows that it reads them.
 
 
@@ -66,22 +68,23 @@ def reads_through_api(container: Container) -> bool:
     return bool(THROUGH_API.search(settings_text(container)))
 
 
-def access_warning(container: Container) -> str:
-    """Return a warning about how a container gets the logs, or "" if nothing is wrong."""
-    if reads_through_api(container):
-        if not _ONE_READER_PER_POD.search(settings_text(container)):
-            return (
-                "Each Alloy reads the pods of all nodes through the API server, so each line is "
-                "sent once per node, and the other instances hide the loss of one. "
-                "Limit discovery.kubernetes with a field selector on spec.nodeName, "
-                "or turn clustering on."
-            )
-    elif not mounts_pod_logs(container):
+def access_warning(container: Container) -> str | None:
+    """Return a warning if the container will send each line several times, or none at all."""
+    text = settings_text(container)
+    uses_api = THROUGH_API.search(text)
+    if uses_api and not _ONE_READER_PER_POD.search(text):
+        return (
+            "Each Alloy reads the pods of all nodes through the API server, so each line is "
+            "sent once per node, and the other instances hide the loss of one. "
+            "Limit discovery.kubernetes with a field selector on spec.nodeName, "
+            "or turn clustering on."
+        )
+    if not uses_api and not mounts_pod_logs(container):
         return (
             f"The container does not mount the node's {PODS_FOLDER}. "
             "If it reads files, no line arrives."
         )
-    return ""
+    return None
 
 
 def settings_text(container: Container) -> str:
@@ -98,9 +101,10 @@ def code_lines(file: TextFile) -> list[Text]:
 
 
 def _is_alloy_without_log_source(text: str) -> bool:
-    has_other_sources = "loki.source." in text or "loki.write" not in text
-    is_alloy = bool(_ALLOY_COMPONENT.search(text))
-    return is_alloy and has_other_sources and not _ALLOY_LOG_SOURCE.search(text)
+    if not _ALLOY_COMPONENT.search(text) or _ALLOY_LOG_SOURCE.search(text):
+        return False
+    # A config that writes to Loki without naming any source is not ruled out.
+    return "loki.source." in text or "loki.write" not in text
 
 
 def _is_log_folder(folder: str) -> bool:

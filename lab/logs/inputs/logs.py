@@ -11,9 +11,9 @@ import re
 from lab.core.formatting import join_with_and
 from lab.logs.formats.settings import LogPath, Settings
 from lab.logs.formats.text import mistake
-from lab.logs.inputs.container import Container, Key, node_folder_volume
+from lab.logs.inputs.container import Container, node_folder_volume
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
-from lab.logs.inputs.variables import POD_LOG_LINKS, POD_LOGS
+from lab.logs.inputs.stand_in_values import POD_LOG_LINKS, POD_LOGS
 from lab.logs.writer_pods import WriterPods
 
 PODS_FOLDER = "/var/log/pods"
@@ -37,22 +37,29 @@ def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods)
             "otherwise enable hints.default_config",
         )
 
-    folders = {}
+    folder_by_path = {}
     for path in settings.log_paths:
         if folder := _matched_folder(container, path.pattern, pods.namespace):
-            folders[path] = folder
-    if folders:
-        reading = [path for path in folders if reads_writers(container, path, pods.namespace)]
-        first = (reading or list(folders))[0]
-        _check_readable(container, first, folders[first], pods)
-        return reading
+            folder_by_path[path] = folder
+    if not folder_by_path:
+        return [_redirect_a_path(container, settings, pods)]
 
+    # A path that matches may still exclude the writers. If all do, the first one is refused.
+    matching = list(folder_by_path)
+    reading = [path for path in matching if reads_writers(container, path, pods.namespace)]
+    checked = reading[0] if reading else matching[0]
+    _check_readable(container, checked, folder_by_path[checked], pods)
+    return reading
+
+
+def _redirect_a_path(container: Container, settings: Settings, pods: WriterPods) -> LogPath:
+    """Make one of the config's paths find the writers' logs, and return it."""
     for path in settings.log_paths:
         if _try_replacing_pattern(container, path, pods):
-            return [path]
+            return path
     for path in settings.log_paths:
         if _try_mounting_logs(container, settings, path, pods):
-            return [path]
+            return path
 
     patterns = join_with_and(list(dict.fromkeys(settings.log_patterns)))
     cause = f"it reads {patterns}, where the lab cannot put the logs of several pods"
@@ -74,12 +81,15 @@ def skips_links(container: Container, path: LogPath, namespace: str) -> bool:
     return finds_links and not path.filters.follows_links
 
 
-def namespace_option(container: Container, path: LogPath) -> str:
-    """Return a `--writer-namespace` option with which a path reads the writers' logs, or ""."""
+def namespace_option(container: Container, path: LogPath) -> str | None:
+    """Try each word of a path as the writers' namespace, and return the option for one that works.
+
+    For example, /var/log/pods/shop_*/*/*.log gives `--writer-namespace shop`.
+    """
     for namespace in ["default", *re.findall(r"[a-z0-9]+(?:-[a-z0-9]+)*", path.pattern)]:
         if reads_writers(container, path, namespace):
             return f"--writer-namespace {namespace}"
-    return ""
+    return None
 
 
 def matched_file(path: LogPath, namespace: str) -> str | None:
@@ -111,6 +121,7 @@ def _matched_folder(container: Container, pattern: str, namespace: str) -> str |
     on_node = container.node_path(start)
     for folder, log in _example_logs(namespace).items():
         file = f"{folder}/{log}"
+        # If the node's /var/log is mounted at /host, /host/pods/** means /var/log/pods/**.
         if on_node and matches(posixpath.join(on_node, posixpath.relpath(pattern, start)), file):
             return folder
         # The pattern may also start above the mount, as /var/**/*.log does.
@@ -162,15 +173,12 @@ def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods
             f"let it read {LINKS_FOLDER}/*.log, and parse the lines as CRI",
         )
 
-    def text_of(key: Key) -> str:
-        return container.entries(key.kind, key.name).get(key.key, "")
-
     replacement = _PATTERN_BY_FOLDER[folder]
-    keys = [key for key in container.keys().values() if pattern in text_of(key)]
+    keys = [key for key in container.keys().values() if pattern in container.text_of(key)]
     if not keys:
         return False
     for key in keys:
-        container.store(key, text_of(key).replace(pattern, replacement))
+        container.store(key, container.text_of(key).replace(pattern, replacement))
     _check_readable(container, path, folder, pods)
 
     sentence = (
@@ -201,6 +209,7 @@ def _try_mounting_logs(
     if not usable or any(is_within(needed, start) for needed in needed_paths):
         return False
 
+    # The links lead into `PODS_FOLDER`, so the container needs that as well.
     for target, folder in ((start, usable[0]), (PODS_FOLDER, PODS_FOLDER)):
         if container.node_path(target) != folder:
             container.add_mount(target, node_folder_volume(folder), readOnly=True)

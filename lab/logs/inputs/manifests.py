@@ -110,9 +110,7 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
         items = _flatten_lists(_without_nulls(_documents(file)))
         for number, item in enumerate(items, 1):
             _drop_encrypted_values(item, file, draft)
-            metadata = section(item, "metadata")
-            if "generateName" in metadata:
-                metadata.setdefault("name", str(metadata["generateName"]).rstrip("-"))
+            _name_after_prefix(section(item, "metadata"))
             check_shape(item, f"{file.label}, object {number}")
 
             if identity(item) in by_identity:
@@ -163,6 +161,12 @@ def _drop_encrypted_values(item: Any, file: TextFile, draft: Draft) -> None:
         draft.left_out.append(
             f"The values of a Secret in {file.label} are left out, because SOPS has encrypted them."
         )
+
+
+def _name_after_prefix(metadata: Object) -> None:
+    """Give an object with `generateName: setup-` the name `setup`."""
+    if "generateName" in metadata:
+        metadata.setdefault("name", str(metadata["generateName"]).rstrip("-"))
 
 
 def _with_text_values(secret: Object) -> Object:

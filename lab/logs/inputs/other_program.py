@@ -1,11 +1,10 @@
-"""Finds the destinations of an *other program*, a shipper whose config the lab cannot parse.
+"""Finds the destinations of a shipper whose config the lab cannot parse, such as Grafana Alloy.
 
 The lab must still know which servers to stand in for. The user names them with `--destination`,
 or else the lab searches the container's files, arguments and variables for URLs whose path or port
 is well known. The timings that a parser would read from the config are assumed.
 """
 
-import posixpath
 import re
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple, cast, get_args
@@ -15,11 +14,13 @@ from lab.core.formatting import join_with_and
 from lab.logs.deployment import OutputKind
 from lab.logs.formats import http, kafka
 from lab.logs.formats.reader import TLS_PATH, Reader, Surroundings
-from lab.logs.formats.settings import Settings, TlsFile
+from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import Text, mistake
 from lab.logs.formats.urls import Url, parse_url, urls_in
 from lab.logs.inputs import address_variables as addresses
-from lab.logs.inputs.container import SERVICE_ACCOUNT_FILES, Container
+from lab.logs.inputs.address_variables import AddressVariable
+from lab.logs.inputs.ca_files import find_ca_files
+from lab.logs.inputs.container import Container
 from lab.logs.inputs.log_access import access_warning, code_lines
 from lab.logs.inputs.variables import ContainerVariables
 
@@ -34,8 +35,7 @@ OPTION_EXAMPLE = "--destination loki=http://loki.example.com:3100"
 
 _MATCHES_NOTHING = re.compile("(?!)")  # This file expands the variables, so the reader must not.
 _ALLOY_ENV_CALL = re.compile(r'(?:" ?\+ ?)?\b(?:sys\.)?env\("(\w+)"\)(?: ?\+ ?")?')
-_CA_WORD = re.compile(r"(?i)(?<![a-z])(?:ca|cacerts?|cafile|root|roots|authorities)(?![a-z])")
-_CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[\w\s+/=\\]+-----END CERTIFICATE-----")
+"""This matches `env("A")` and `sys.env("A")`, with the `" + ` that joins them to a string."""
 
 
 class _Destination(NamedTuple):
@@ -55,40 +55,27 @@ def read_destinations(
     """Return the settings that the lab finds or assumes. `options` has each `--destination`."""
     reader = Reader(_MATCHES_NOTHING, (), container, variables, surroundings=surroundings)
     settings = reader.settings
+    unset = unset_addresses_of(container, variables)
 
-    # Looking up an unset address gives it a made-up URL, which the search below then finds.
-    unset = []
-    for address in unset_addresses_of(container, variables):
-        if address.kind and not options:
-            variables.get(address.name, address.role, None)
-        else:
-            unset.append(address)
-    lines = list(_expanded_lines(container, variables))
-
-    for option in options:
-        _, url, kind = _add_destination_option(reader, option, lines)
-        if any(url.host in line.lower() for line in lines):
-            continue
-        if kind != "kafka" and (meant := addresses.variable_for_server(unset, variables, kind)):
-            variables.set_address(meant.name, meant.value_for(url, kind))
-            unset.remove(meant)
-        else:
-            settings.warnings.append(
-                f"The input does not name {url.host}, and --destination changes no config. "
-                "Unless the image sends there, no line arrives."
-            )
-
-    for address in unset:
-        name = address.name
-        settings.warnings.append(
-            f"The address in {name.where} leads to no server, because {name} is not set. "
-            f"If the pods' logs go there, give it a value: {variables.how_to_set(name)}"
-        )
-    if not options:
+    if options:
+        lines = list(_expanded_lines(container, variables))
+        for option in options:
+            destination = _add_destination_option(reader, option, lines)
+            if not any(destination.url.host in line.lower() for line in lines):
+                _point_variable_at(destination, unset, variables, settings)
+        settings.warnings += _unset_warnings(unset, variables)
+    else:
+        # Looking up an unset address gives it a made-up URL, which the search then finds.
+        for address in unset:
+            if address.kind:
+                variables.get(address.name, address.role, None)
+        lines = list(_expanded_lines(container, variables))
+        of_unknown_kind = [address for address in unset if not address.kind]
+        settings.warnings += _unset_warnings(of_unknown_kind, variables)
         _add_urls_in(lines, reader)
 
     if any(address.tls for output in settings.http_outputs for address in output.addresses):
-        settings.tls_files += _ca_files(container, lines)
+        settings.tls_files += find_ca_files(container, lines)
     settings.other_tls_paths += [path for line in lines for path in TLS_PATH.findall(line)]
 
     _add_assumptions(settings)
@@ -99,9 +86,36 @@ def read_destinations(
 
 def unset_addresses_of(
     container: Container, variables: ContainerVariables
-) -> list[addresses.AddressVariable]:
+) -> list[AddressVariable]:
     """Return the variables without a value that the container uses as a server's address."""
     return addresses.unset_addresses(list(_written_lines(container, variables)), variables)
+
+
+def _point_variable_at(
+    destination: _Destination,
+    unset: list[AddressVariable],
+    variables: ContainerVariables,
+    settings: Settings,
+) -> None:
+    """Give a destination's URL to a variable that fits, and remove that from `unset`."""
+    _, url, kind = destination
+    if kind != "kafka" and (variable := addresses.variable_for_server(unset, variables, kind)):
+        variables.set_address(variable.name, variable.value_for(url, kind))
+        unset.remove(variable)
+    else:
+        settings.warnings.append(
+            f"The input does not name {url.host}, and --destination changes no config. "
+            "Unless the image sends there, no line arrives."
+        )
+
+
+def _unset_warnings(unset: list[AddressVariable], variables: ContainerVariables) -> Iterator[str]:
+    for address in unset:
+        name = address.name
+        yield (
+            f"The address in {name.where} leads to no server, because {name} is not set. "
+            f"If the pods' logs go there, give it a value: {variables.how_to_set(name)}"
+        )
 
 
 def _add_assumptions(settings: Settings) -> None:
@@ -121,7 +135,7 @@ def _add_assumptions(settings: Settings) -> None:
 
 def _written_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
     """Yield the lines of files, arguments and variables. Alloy's `env("A")` becomes `${A}`."""
-    values = variables.values(from_secrets=False) | variables.values(from_secrets=True)
+    values = variables.all_values()
     lines = [line for file in container.files() for line in code_lines(file)]
     lines += [Text(word, "the container's arguments") for word in container.command_line]
     lines += [Text(value, f"the variable {name}") for name, value in values.items()]
@@ -130,9 +144,10 @@ def _written_lines(container: Container, variables: ContainerVariables) -> Itera
 
 
 def _expanded_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
+    """Yield the lines of files, arguments and variables, with the variables' values filled in."""
     chosen = {name: choice.value for name, choice in variables.chosen.items()}
-    values = variables.values(from_secrets=False) | chosen
-    secrets = variables.values(from_secrets=True)
+    values = variables.plain_values() | chosen
+    secrets = variables.all_values().keys() - values.keys()
 
     def value_of(variable: re.Match[str]) -> str:
         name = addresses.variable_name(variable)
@@ -163,9 +178,9 @@ def _add_urls_in(lines: Sequence[Text], reader: Reader) -> None:
 
     for destination in by_server.values():
         _add_http_output(reader, destination, lines)
-    if places := dict.fromkeys(destination.text.where for destination in by_server.values()):
+    if locations := dict.fromkeys(destination.text.where for destination in by_server.values()):
         warnings.append(
-            f"The lab takes the destinations from the URLs in {join_with_and(list(places))}. "
+            f"The lab takes the destinations from the URLs in {join_with_and(list(locations))}. "
             "If they are wrong, use --destination."
         )
 
@@ -222,6 +237,8 @@ def _parse_option(option: str) -> _Destination:
 
 def _add_http_output(reader: Reader, destination: _Destination, lines: Sequence[Text]) -> None:
     text, url, kind = destination
+
+    # Hide both credentials of a URL such as https://me:password@host/push?token=abc.
     authority = text.partition("://")[2].partition("/")[0]
     login = authority.rpartition("@")[0]
     tokens = re.findall(r"(?i)(?:token|key|password)=([^&]+)", url.path)
@@ -240,31 +257,3 @@ def _add_http_output(reader: Reader, destination: _Destination, lines: Sequence[
         output.user = url.user
         output.password = url.password
     http.add_http_output(reader, Text(kind, text.where), {"host": address}, lambda: output)
-
-
-def _ca_files(container: Container, lines: Sequence[Text]) -> Iterator[TlsFile]:
-    """Yield the files that a setting or their own name marks as a CA, and inline certificates."""
-    files = [file for file in container.files() if "PRIVATE KEY" not in file.text]
-    paths = [path for line in filter(_CA_WORD.search, lines) for path in _ca_paths(line)]
-    for file in files:
-        is_pem = "-----BEGIN" in file.text[:200]
-        if is_pem and _CA_WORD.search(posixpath.basename(file.path)):
-            paths.append(file.path)
-
-    for path in dict.fromkeys(paths):
-        if SERVICE_ACCOUNT_FILES not in path:
-            yield TlsFile("ca", path)
-    for file in files:
-        if file.path not in paths and not file.text.lstrip().startswith("-----BEGIN"):
-            yield from (TlsFile("ca", pem) for pem in _CERTIFICATE.findall(file.text))
-
-
-def _ca_paths(line: str) -> Iterator[str]:
-    """Yield the paths in a line whose name, or the text since the previous path, says CA."""
-    start = 0
-    for path in TLS_PATH.finditer(line):
-        name = posixpath.basename(path[0])
-        before = line[start : path.start()]
-        if "key" not in name and _CA_WORD.search(f"{before} {name}"):
-            yield path[0]
-        start = path.end()

@@ -6,15 +6,23 @@ reported, because production may have it too.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import Object
 from lab.logs.formats.text import listed, section, sections
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import METADATA_RULES, cluster_role, new_object, service_account_name
+from lab.logs.inputs.draft import new_object, service_account_name
 from lab.logs.inputs.log_access import THROUGH_API, settings_text
+
+_READ = ["get", "list", "watch"]
+METADATA_RULES = (
+    {"apiGroups": [""], "resources": ["pods", "namespaces", "nodes"], "verbs": [*_READ]},
+    {"apiGroups": ["apps"], "resources": ["replicasets", "deployments"], "verbs": [*_READ]},
+    {"apiGroups": ["batch"], "resources": ["jobs"], "verbs": [*_READ]},
+)
+"""These RBAC rules let a shipper look up the metadata of pods, as the shippers' charts do."""
 
 
 class _Permission(NamedTuple):
@@ -29,11 +37,12 @@ class _Permission(NamedTuple):
     def is_allowed_by(self, rule: Object) -> bool:
         if rule.get("resourceNames"):  # Such a rule covers only the objects that it names.
             return False
-        for key, (needed,) in self.as_rule().items():
-            allowed = listed(rule.get(key))
-            if needed not in allowed and "*" not in allowed:
-                return False
-        return True
+
+        def allows(key: str, needed: str) -> bool:
+            return needed in listed(rule.get(key)) or "*" in listed(rule.get(key))
+
+        in_core_group = allows("apiGroups", "")
+        return in_core_group and allows("resources", self.resource) and allows("verbs", self.verb)
 
 
 def _get(*resources: str) -> list[_Permission]:
@@ -46,15 +55,15 @@ def _watch(*resources: str) -> list[_Permission]:
 
 _VECTOR_SOURCE = r"\btype\W+kubernetes_logs\b"
 _NEEDS_BY_PATTERN = {
-    # Fluent Bit
+    # Fluent Bit: "Name kubernetes", and "Use_Kubelet On"
     r"(?im)\bname\W+kubernetes[\"']?\s*(?:$|[,}#])": _get("pods"),
     r"(?i)\buse_?kubelet\W+(?:on|true|yes)\b": _get("nodes/proxy"),
-    # Vector
+    # Vector: "type: kubernetes_logs", and the same without "insert_namespace_fields: false"
     _VECTOR_SOURCE: _watch("pods", "nodes"),
     rf"(?s)\A(?!.*\binsert_namespace_fields\W+false).*{_VECTOR_SOURCE}": _watch("namespaces"),
-    # the Collector
+    # The OpenTelemetry Collector: "k8sattributes" without "passthrough: true", or "k8s_observer"
     r"(?s)\A(?!.*\bpassthrough\W+true).*\bk8s_?attributes\b|\bk8s_observer\b": _watch("pods"),
-    # Filebeat
+    # Filebeat: "add_kubernetes_metadata", or "type: kubernetes"
     r"\badd_kubernetes_metadata\b|\btype\W+kubernetes(?![\w./-])": _watch("pods"),
     # Fluentd
     r"@type\s+kubernetes_metadata\b": _get("pods", "namespaces"),
@@ -65,11 +74,8 @@ _NEEDS_BY_PATTERN = {
 """A config whose text matches a pattern needs the permissions beside it."""
 
 _SECRET_THROUGH_API = re.compile(r'(?m)^\s*remote\.kubernetes\.secret +"\w+" *\{([^}]*)')
-_VIEW_RULE = {
-    "apiGroups": [""],
-    "resources": ["pods", "pods/log", "namespaces"],
-    "verbs": ["get", "list", "watch"],
-}
+"""This captures the body of Alloy's block `remote.kubernetes.secret "loki" { name = "login" }`."""
+_VIEW_RULE = {"apiGroups": [""], "resources": ["pods", "pods/log", "namespaces"], "verbs": _READ}
 _RULE_BY_BUILT_IN_ROLE: dict[str, Object] = {
     "cluster-admin": {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]},
     **dict.fromkeys(("admin", "edit", "view"), _VIEW_RULE),
@@ -79,14 +85,15 @@ _RULE_BY_BUILT_IN_ROLE: dict[str, Object] = {
 def grant_permissions(container: Container) -> list[str]:
     """Create a missing service account, grant what it lacks, and return a warning for each gap."""
     draft = container.draft
-    namespace = container.namespace
     name = service_account_name(container.pod)
-    account = draft.find("ServiceAccount", namespace, name)
+    account = draft.find("ServiceAccount", container.namespace, name)
 
     text = settings_text(container)
     needed = _needed_permissions(text)
-    reads_secrets = _supply_secrets_for_api(container, text)
-    if reads_secrets and account is None:
+    secret_blocks = _SECRET_THROUGH_API.findall(text)
+    for block in secret_blocks:
+        _supply_secret(container, block)
+    if secret_blocks and account is None:
         needed += _get("secrets")
 
     warnings = []
@@ -96,33 +103,42 @@ def grant_permissions(container: Container) -> list[str]:
             "so its requests fail."
         )
 
+    is_account_new = account is None and name != "default"
     rules = list(_bound_rules(container, name))
-    is_created = account is None and name != "default"
-    if is_created:
+    if is_account_new:
+        _create_account(container, name)
         rules += METADATA_RULES
-        draft.objects.append(new_object("ServiceAccount", namespace, name))
-        draft.substitutions.append(
-            f"The input has no ServiceAccount {name}, so the lab creates it, "
-            "with permission to read pods."
-        )
 
     missing = [need for need in needed if not any(map(need.is_allowed_by, rules))]
-    if missing or is_created:
+    if missing or is_account_new:
         granted = [*METADATA_RULES, *(permission.as_rule() for permission in missing)]
-        draft.objects += cluster_role(f"shipper-{draft.name}-lab", granted, namespace, name)
+        role_name = f"shipper-{draft.name}-lab"
+        draft.objects += cluster_role(role_name, granted, container.namespace, name)
 
     # If the account is the lab's own, a missing permission is no mistake of the input.
-    if missing and (is_created or draft.kind == "config"):
+    if missing and (is_account_new or draft.kind == "config"):
         draft.substitutions.append(
             f"The ServiceAccount {name} may also {_describe(missing)}, which its config needs."
         )
     elif missing:
         warnings.append(
             f"The config needs permission to {_describe(missing)}, and no ClusterRoleBinding in "
-            f"the input gives it to the ServiceAccount {name} in the namespace {namespace}. "
-            "The lab grants it; check that your cluster does too."
+            f"the input gives it to the ServiceAccount {name} in the namespace "
+            f"{container.namespace}. The lab grants it; check that your cluster does too."
         )
     return warnings
+
+
+def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: str) -> list[Object]:
+    """Return a ClusterRole with these rules, and its binding to a service account."""
+    group = "rbac.authorization.k8s.io"
+    role = new_object("ClusterRole", "", name, f"{group}/v1")
+    role["rules"] = list(rules)
+
+    binding = new_object("ClusterRoleBinding", "", name, f"{group}/v1")
+    binding["roleRef"] = {"apiGroup": group, "kind": "ClusterRole", "name": name}
+    binding["subjects"] = [{"kind": "ServiceAccount", "name": account, "namespace": namespace}]
+    return [role, binding]
 
 
 def _needed_permissions(text: str) -> list[_Permission]:
@@ -133,20 +149,25 @@ def _needed_permissions(text: str) -> list[_Permission]:
     return list(dict.fromkeys(needed))
 
 
-def _supply_secrets_for_api(container: Container, text: str) -> bool:
-    """Create the Secrets that Alloy needs to start. Return whether it reads any through the API."""
+def _supply_secret(container: Container, block: str) -> None:
+    """Create the Secret that a block of Alloy reads through the API. Alloy needs it to start."""
     draft = container.draft
-    blocks = _SECRET_THROUGH_API.findall(text)
-    for block in blocks:
-        arguments = dict(re.findall(r'(\w+)\s*=\s*"([a-z0-9.-]+)"', block))
-        name = arguments.get("name")
-        namespace = arguments.get("namespace", container.namespace)
-        if name and draft.find("Secret", namespace, name) is None:
-            draft.objects.append(new_object("Secret", namespace, name))
-            draft.substitutions.append(
-                f"The config reads the Secret {name} through the API, and gets an empty one."
-            )
-    return bool(blocks)
+    arguments = dict(re.findall(r'(\w+)\s*=\s*"([a-z0-9.-]+)"', block))
+    name = arguments.get("name")
+    namespace = arguments.get("namespace", container.namespace)
+    if name and draft.find("Secret", namespace, name) is None:
+        draft.objects.append(new_object("Secret", namespace, name))
+        draft.substitutions.append(
+            f"The config reads the Secret {name} through the API, and gets an empty one."
+        )
+
+
+def _create_account(container: Container, name: str) -> None:
+    container.draft.objects.append(new_object("ServiceAccount", container.namespace, name))
+    container.draft.substitutions.append(
+        f"The input has no ServiceAccount {name}, so the lab creates it, "
+        "with permission to read pods."
+    )
 
 
 def _bound_rules(container: Container, account: str) -> Iterator[Object]:

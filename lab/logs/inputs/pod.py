@@ -15,10 +15,11 @@ from lab.logs.deployment import OWNER_LABEL, Object
 from lab.logs.formats.settings import Settings
 from lab.logs.inputs.container import Container, node_folder_volume
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
-from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, containers, title
+from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, Key, containers, title
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.selection import referenced_objects
-from lab.logs.inputs.variables import ContainerVariables, lab_password
+from lab.logs.inputs.stand_in_values import lab_password
+from lab.logs.inputs.variables import ContainerVariables
 from lab.logs.objects import SHIPPER_NAME_VARIABLE
 
 _LOCAL_VOLUMES = ("emptyDir", "configMap", "secret", "projected", "downwardAPI")
@@ -53,6 +54,7 @@ def replace_foreign_volumes(container: Container) -> None:
 
     for index, volume in enumerate(volumes):
         name = volume["name"]
+        # A volume without a source is an emptyDir.
         kind = next((key for key in volume if key != "name"), "emptyDir")
         if kind == "hostPath":
             _relax_host_path(draft, volume["hostPath"])
@@ -130,24 +132,29 @@ def supply_missing_objects(container: Container) -> None:
     """Create missing Secrets, ConfigMaps and keys, and replace the user's remaining passwords."""
     draft = container.draft
     for spec in containers(container.pod):
-        if spec is not container.spec:
+        if spec is not container.spec:  # The shipper's own variables are already supplied.
             ContainerVariables(Container(draft, container.workload, spec)).apply()
 
     for (kind, name), required_keys in referenced_objects(container.pod).items():
         if name == "kube-root-ca.crt":  # Kubernetes creates this in every namespace.
             continue
+
         entries = draft.editable_entries(kind, container.namespace, name)
         item = draft.find(kind, container.namespace, name) or {}
         present_keys = {*entries, *item.get("data", ()), *item.get("binaryData", ())}
         entries |= dict.fromkeys(required_keys - present_keys, "")
+        if kind == "Secret":
+            _replace_passwords(draft, name, entries)
 
-        for key, value in entries.items():
-            is_password = CREDENTIAL_NAME.search(key) and "-----BEGIN" not in value
-            if kind == "Secret" and is_password and (kind, name, key) not in draft.supplied:
-                entries[key] = lab_password()
-                draft.substitutions.append(
-                    f"The key {key} of the Secret {name} gets a password of the lab."
-                )
+
+def _replace_passwords(draft: Draft, secret: str, entries: dict[str, str]) -> None:
+    for key, value in entries.items():
+        is_password = CREDENTIAL_NAME.search(key) and "-----BEGIN" not in value
+        if is_password and Key("Secret", secret, key) not in draft.supplied:
+            entries[key] = lab_password()
+            draft.substitutions.append(
+                f"The key {key} of the Secret {secret} gets a password of the lab."
+            )
 
 
 def place_on_app_nodes(container: Container) -> None:
@@ -188,14 +195,15 @@ def _remove_cluster_fields(draft: Draft, pod: Object) -> list[str]:
 
 def _loadable_image(draft: Draft, image: str) -> str:
     """Return an image's name with a tag and without a digest, which a copy into the nodes loses."""
-    name, pinned, _ = image.partition("@")
-    if not name or re.search(r"^:|:$|\s", name):
+    name = image.partition("@")[0]
+    if not name or re.search(r"^:|:$|\s", name):  # As in `:3.2` or `fluent-bit:`.
         cause = f"the image {image!r} is not a valid name"
         raise Refused(f"use {draft.label}", cause, "set the image, or give one: --image NAME:TAG")
-    if not pinned:
+    if "@" not in image:
         return with_default_tag(name)
 
-    if with_default_tag(name) != name:
+    has_tag = with_default_tag(name) == name
+    if not has_tag:
         raise Refused(
             f"use the image {image}",
             "it has no tag, and the lab copies images from Docker into the nodes, "
@@ -210,14 +218,14 @@ def _loadable_image(draft: Draft, image: str) -> str:
 
 def state_on_node(container: Container, settings: Settings) -> tuple[str, ...]:
     """Return the topmost paths on a node in which the shipper, and nothing else, keeps state."""
-    # A writable mount of the logs is no state. Only the paths that the config names in it are.
     paths = [*settings.state_folders, *settings.state_files]
     for mount in container.mounts():
-        is_logs = is_within(container.node_path(mount.path) or "/", "/var/log")
-        if not mount.entry.get("readOnly") and not is_logs:
+        # A writable mount of the logs is no state. Only the paths that the config names in it are.
+        node_path = container.node_path(mount.path)
+        if node_path and not is_within(node_path, "/var/log") and not mount.entry.get("readOnly"):
             paths.append(mount.path)
 
-    on_node = {container.node_path(path) or "/" for path in paths}
+    on_node = set(filter(None, map(container.node_path, paths)))
     private = {path for path in on_node - _SHARED_FOLDERS if not _overlaps_system_folder(path)}
 
     def is_nested(path: str) -> bool:

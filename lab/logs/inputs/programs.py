@@ -25,7 +25,9 @@ class _Program:
 
 
 _OTHER_PROGRAMS = (
+    # Alloy's config has blocks such as `loki.write "default" {`.
     _Program("Alloy", r"\balloy\b", r"(?m)^\s*(?:loki|otelcol)\.[\w.]+ +\"\w+\" *\{"),
+    # Promtail's has both of the top-level keys `clients` and `scrape_configs`.
     _Program("Promtail", r"promtail", r"(?ms)\A(?=.*^clients?:)(?=.*^scrape_configs:)"),
     _Program("Grafana Agent", r"grafana[/-]agent"),
     _Program("Datadog Agent", r"datadog\w*/agent"),

@@ -15,31 +15,19 @@ ARCHIVE_SUFFIXES = (".tgz", ".tar.gz")
 
 @dataclass(slots=True, repr=False)
 class Release:
-    """Holds everything that Helm needs to render a chart.
+    """Holds everything that Helm needs to render a chart."""
 
-    Args:
-        label: the release's name in messages, such as "the HelmRelease vector".
-        chart: a folder, an archive, REPO/NAME, a URL, or a name in `repository`.
-        repository: the URL of the chart's repository, unless `chart` locates it.
-        version: the chart's version, or a range of versions.
-        values: the values files; later ones win.
-        settings: single values with Helm's option, such as `("--set", "image.tag=4.0")`.
-        secrets: the values that came from Secrets.
-        advice: what to try if the chart cannot be downloaded.
-        is_name_guessed: whether `name` is the chart's name, because the user gave none.
-    """
-
-    label: str
-    chart: str
+    label: str  # The release's name in messages, such as "the HelmRelease vector".
+    chart: str  # A folder, an archive, REPO/NAME, a URL, or a name in `repository`.
     name: str
     namespace: str = ""
-    repository: str = ""
-    version: str = ""
-    values: list[TextFile] = field(default_factory=list)
-    settings: list[tuple[str, str]] = field(default_factory=list)
-    secrets: set[str] = field(default_factory=set)
-    advice: str = ""
-    is_name_guessed: bool = False
+    repository: str = ""  # The URL of the chart's repository, unless `chart` locates it.
+    version: str = ""  # The chart's version, or a range of versions.
+    values: list[TextFile] = field(default_factory=list)  # Later files win.
+    settings: list[tuple[str, str]] = field(default_factory=list)  # As in ("--set", "image.tag=4").
+    secrets: set[str] = field(default_factory=set)  # The values that came from Secrets.
+    advice: str = ""  # What to try if the chart cannot be downloaded.
+    is_name_guessed: bool = False  # `name` is the chart's name, because the user gave none.
 
     @property
     def is_local(self) -> bool:

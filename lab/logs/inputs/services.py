@@ -46,8 +46,12 @@ def _selects(service: Object, workload: Object) -> bool:
 
 
 def _services_at(container: Container, host: str) -> list[Object]:
-    """Return the Services that a name such as `loki.logging.svc` leads to from the container."""
-    headless_pod = r"(?:[\w-]+-[0-9]+\.)?"  # As in loki-0.loki.
+    """Return the Services that a host name leads to from the container.
+
+    The Service loki in the namespace logs answers as `loki.logs` and `loki.logs.svc.cluster.local`,
+    and its first pod as `loki-0.loki.logs`.
+    """
+    headless_pod = r"(?:[\w-]+-[0-9]+\.)?"
     services = []
     for service in container.draft.of_kind("Service"):
         _, namespace, name = identity(service)

@@ -169,11 +169,11 @@ _PROBLEM_BY_ERROR_TYPE = {
 }
 
 
-def check_shape(item: Any, place: str) -> None:
+def check_shape(item: Any, location: str) -> None:
     """Refuse an object in which a field that the lab reads is missing or has the wrong type."""
     if not isinstance(item, dict) or "kind" not in item:
         cause = "it is not a Kubernetes object, which has apiVersion, kind and metadata"
-        raise Refused(f"read {place}", cause, "remove or correct it")
+        raise Refused(f"read {location}", cause, "remove or correct it")
 
     shape = _SHAPE_BY_KIND.get(str(item["kind"]), _Object)
     try:
@@ -184,7 +184,7 @@ def check_shape(item: Any, place: str) -> None:
         advice = "correct it; Kubernetes would refuse it too"
         if error.errors()[0]["type"] == "string_type":
             advice = "put quotes around the value"
-        raise Refused(f"read {place}", cause, advice) from None
+        raise Refused(f"read {location}", cause, advice) from None
 
 
 def first_problem(error: ValidationError) -> tuple[str, str]:

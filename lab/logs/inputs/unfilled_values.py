@@ -1,8 +1,8 @@
-"""Finds the values in a config that nobody has filled in, and that the lab cannot make up.
+"""Refuses a config in which a guessed value would break a setting.
 
-There are two kinds. An unset variable gets a guessed word, which will do for a label but not for a
-setting such as `format`. A *placeholder* such as `{{ .Values.url }}` was meant for a deployment
-tool that has not run. Both are found in the text, so the checks work for every format.
+If nothing tells what an unset variable is for, the lab gives it a filler word. That will do in
+`cluster: ${CLUSTER}`, but not in `format: ${FORMAT}`. The settings are found in the config's text,
+so the check works for every format.
 """
 
 import re
@@ -11,13 +11,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from lab.core.formatting import join_with_and
 from lab.logs.formats.format import Format
 from lab.logs.formats.text import Text, TextFile, mistake
-from lab.logs.inputs.log_access import code_lines
 from lab.logs.inputs.variables import ContainerVariables
 
 _KEY_BEFORE = re.compile(
-    r"([\w.@-]{1,80})[\"']?\s{0,80}[:=( \t]\s{0,80}(?:\[?[\w\"'-]{1,40}, ?){0,9}[\"'\[]{0,2}$"
+    r"([\w.@-]{1,80})[\"']?"  # The key,
+    r"\s{0,80}[:=( \t]\s{0,80}"  # a separator,
+    r"(?:\[?[\w\"'-]{1,40}, ?){0,9}"  # the earlier items of a list,
+    r"[\"'\[]{0,2}$"  # and an opening quote or bracket.
 )
+"""This captures the key in the text before a value, such as `format: "` or `codecs = [json, `."""
 _END_OF_VALUE = re.compile(r"[\"']?\s*(?:[,)\]}#]|$|\w+=)")
+
 _CHOICE_KEY = re.compile(
     r"(?:^|[._@-])(?:parser|format|codec|encoding|type|mode|match|include|file|script)$"
 )
@@ -27,26 +31,17 @@ _TEXT_KEY = re.compile(
     r"|cluster|user|username|key|name|host|hostname|alias|pipeline|region|bucket|service|template"
     r"|regex|pattern|exclude)$"
 )
+"""These settings take any text, for example "logstash_prefix", or a field such as ".team"."""
 _TEXT_PARENT = re.compile(
     r"(?i)(?<![a-z])(?:labels|(?<!<)label|fields|attributes|resource|tags|headers?|record|add|set"
     r"|metadata)(?![a-z])"
 )
-"""These settings, and all below them, take any text."""
+"""Everything below these settings takes any text. Fluentd's `<label>` is not one of them."""
 _TEXT_VARIABLE = re.compile(
     r"(?i)(?:^|_)(?:CLUSTER|ENV|ENVIRONMENT|STAGE|REGION|ZONE|SITE|TEAM|TENANT|ACCOUNT|PROJECT"
     r"|NAME|NAMESPACE|ID|ARN|DIR|PATH)$"
 )
-
-_PLACEHOLDER = (
-    r"\$\{\s{0,9}(?:\w+ ){0,3}\.[A-Z][^}]{0,200}\}"  # Rancher Fleet
-    r"|\{\{-? ?(?:\w+ ){0,3}\.(?:Values|Release|Environment|StateValues)\b"  # Helm and helmfile
-    r"[^}]{0,200}\}\}"
-    r"|<path:[^>#\s]{1,200}#[^>]{1,200}>"  # argocd-vault-plugin
-    r"|\$\{\{ ?(?:env|secrets|vars)\.\w+ ?\}\}"  # GitHub Actions
-)
-_SHELL_STYLE = r"\$\{[A-Z][A-Z0-9_]+(?::?[-=][^}]{0,200})?\}"
-"""Flux and envsubst fill these in. They are left over only if the program does not expand them."""
-_ADDRESS_BEFORE = re.compile(r"(?i)(?:://|@|\b(?:url|endpoint|host|brokers)\W{1,9})$")
+"""A variable such as CLUSTER_NAME is taken for plain text, unless its key is a `_CHOICE_KEY`."""
 
 
 def refuse_guesses(
@@ -84,21 +79,24 @@ def _name_in(variable: re.Match[str]) -> str:
     return ""
 
 
-def _strict_key(variable: re.Match[str], parents: Sequence[str], config_format: Format) -> str:
-    """Return the key whose whole value is the variable, or "" if any text works there."""
+def _strict_key(
+    variable: re.Match[str], parents: Sequence[str], config_format: Format
+) -> str | None:
+    """Return the key whose whole value is the variable, unless any text works there."""
     line = variable.string
     before = line[: variable.start()]
     setting = _KEY_BEFORE.search(before[-300:])  # A key is near its value, even in a long line.
     if not setting or not _END_OF_VALUE.match(line, variable.end()):
-        return ""
+        return None
     if _TEXT_PARENT.search(" ".join([*parents, before])):
-        return ""
+        return None
 
-    key = setting[1].lower()
-    if _CHOICE_KEY.search(key) or (config_format.name == "fluent-bit" and key in ("name", "tag")):
-        return setting[1]
-    takes_any_text = _TEXT_KEY.search(key) or _TEXT_VARIABLE.search(_name_in(variable))
-    return "" if takes_any_text else setting[1]
+    key = setting[1]
+    is_fluent_bit_choice = config_format.name == "fluent-bit" and key.lower() in ("name", "tag")
+    if is_fluent_bit_choice or _CHOICE_KEY.search(key.lower()):
+        return key
+    takes_any_text = _TEXT_KEY.search(key.lower()) or _TEXT_VARIABLE.search(_name_in(variable))
+    return None if takes_any_text else key
 
 
 def _lines_with_parents(files: Iterable[TextFile]) -> Iterator[tuple[Text, list[str]]]:
@@ -111,44 +109,3 @@ def _lines_with_parents(files: Iterable[TextFile]) -> Iterator[tuple[Text, list[
             parents = {level: text for level, text in parents.items() if level < depth}
             yield line, list(parents.values())
             parents[depth] = line[:200]
-
-
-def placeholder_warnings(files: Iterable[TextFile], *, expands_variables: bool = True) -> list[str]:
-    """Return a warning for the first placeholder in each file that is not a script.
-
-    Raises:
-        Refused: a placeholder is in an address, or its quotes end the text around it.
-    """
-    pattern = re.compile(_PLACEHOLDER if expands_variables else f"{_PLACEHOLDER}|{_SHELL_STYLE}")
-    warnings: dict[str, str] = {}
-    for file in files:
-        if file.text.startswith("#!"):
-            continue
-        for line in code_lines(file):
-            placeholder = pattern.search(line)
-            if not placeholder:
-                continue
-
-            # The placeholder's default is not shown, because it may be a password.
-            shown = re.sub(r"(?<=\w):?[-=][^}]*(?=\}$)", "", placeholder[0])
-            cause = f"{shown} is a placeholder of another tool, which the lab does not fill in"
-            if _breaks_config(placeholder):
-                advice = (
-                    "write production's value there, "
-                    "or give the manifests as that tool renders them"
-                )
-                raise mistake(line, cause, advice)
-            warning = f"In {line.where}, {cause}. The shipper gets it as it is written."
-            warnings.setdefault(file.path, warning)
-    return list(warnings.values())
-
-
-def _breaks_config(placeholder: re.Match[str]) -> bool:
-    before = placeholder.string[: placeholder.start()]
-    after = placeholder.string[placeholder.end() :]
-    is_in_quotes = before.count('"') % 2 == 1
-    if is_in_quotes and '"' in placeholder[0]:
-        return True
-
-    is_in_login = re.match(r"[^/\s]*@", after)
-    return bool(_ADDRESS_BEFORE.search(before[-40:])) and not is_in_login

@@ -42,8 +42,8 @@ def operator_error(draft: Draft) -> Refused | None:
     """Return the error for the first object that needs an operator, if there is one."""
     for item in draft.objects:
         group = _api_group(item)
-        of_kind = _OPERATOR_BY_API_GROUP.get(f"{group}/{item['kind']}")
-        operator = _OPERATOR_BY_API_GROUP.get(group, of_kind)
+        group_and_kind = f"{group}/{item['kind']}"
+        operator = _OPERATOR_BY_API_GROUP.get(group) or _OPERATOR_BY_API_GROUP.get(group_and_kind)
         if operator and item["kind"] not in _KINDS_WITHOUT_PODS:
             cause = f"the {title(item)} needs {operator}, and operators are not supported"
             advice = f"give what the operator has created: {_EXPORT_COMMAND}"

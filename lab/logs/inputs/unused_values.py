@@ -52,11 +52,11 @@ def _describe_unknown_keys(
         similar = difflib.get_close_matches(key, list(defaults), n=1, cutoff=0.75)
         similar += [f"{name}.{key}" for name in defaults if key in section(defaults, name)]
 
-        place = where(key) or "--set"
+        location = where(key) or "--set"
         if similar:
-            yield f"the chart has no value {path} ({place}), but it has {prefix}{similar[0]}"
+            yield f"the chart has no value {path} ({location}), but it has {prefix}{similar[0]}"
         elif not prefix:
-            yield f"the chart has no value {path} ({place})"
+            yield f"the chart has no value {path} ({location})"
 
 
 def ineffective_file_warnings(
@@ -67,7 +67,7 @@ def ineffective_file_warnings(
     defaults = default_values(release, helm) if any(keys_by_label.values()) else {}
 
     def is_known(key: str) -> bool:
-        # Helm's output names the template of each object, and with it the subchart.
+        # The key may name a subchart, which shows in comments such as `# Source: a/charts/b/...`.
         return key in defaults or key == "global" or f"/charts/{key}/" in rendered.text
 
     warnings = []

@@ -1,65 +1,30 @@
-"""Looks up a container's environment variables, and makes up values for the missing ones.
+"""Looks up a container's environment variables, and supplies the missing ones.
 
 While a config is read, its parser asks for each variable and names its *role*, which is what the
 config uses it for, such as `brokers`, or "" if that is unknown. If the variable is unset, or is a
-credential or an address from a Secret, the lab chooses a stand-in that fits the role, or else the
-name. `ContainerVariables.apply` later writes these choices into the objects.
+credential or an address from a Secret, the parser gets a made-up value instead.
+`ContainerVariables.apply` later writes these choices into the Kubernetes objects.
 """
 
-import functools
 import re
-import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.logs.deployment import Object
 from lab.logs.formats.reader import ADDRESS_ROLES, Role, role_at
 from lab.logs.formats.text import Text, mistake
-from lab.logs.inputs.container import Container, Key
+from lab.logs.inputs.container import Container
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
-from lab.logs.inputs.draft import dns_label
-
-LAB_BROKER_HOST = "kafka.lab.svc.cluster.local"
-LAB_BROKER = f"{LAB_BROKER_HOST}:9092"
-STATE_FOLDER = "/var/lib/shipper"
-POD_LOGS = "/var/log/pods/*_app-*/app/*.log"
-"""This matches the logs of the lab's pods in any namespace."""
-POD_LOG_LINKS = "app-*_*_app-*.log"
-"""This matches the names of the links to those logs in /var/log/containers."""
-KNOWN_AT_RUN_TIME = "*"
-"""This stands for a value that differs between pods, so it is a wildcard in topics and paths."""
-
-_VALUE_BY_ROLE: Mapping[Role, str] = {
-    # The broker may need TLS or SASL, so its name differs from that of the lab's plain listener.
-    "brokers": "kafka.stand-in.test:9092",
-    "port": "8080",
-    "user": "lab-shipper",
-    "mechanism": "PLAIN",  # With Kafka 4, SCRAM needs librdkafka 2.6.1 or later.
-    "protocol": "SASL_SSL",
-    "logs": POD_LOGS,
-    "log_folder": "/var/log/containers",
-}
-_ANY_TEXT = "lab"
-_ANY_FOLDER = "/tmp"
-_VALUE_BY_NAME = {
-    "PORT$": "9092",
-    "LEVEL$": "info",
-    "(DIR|PATH)$": _ANY_FOLDER,
-    "(URL|URI|ENDPOINT)$": "http://stand-in.test:9092",
-    "HOSTS?$": "stand-in.test",
-}
-_POD_FIELD_BY_NAME = {
-    "(HOST|NODE)_IP$": "status.hostIP",
-    "POD_IP$": "status.podIP",
-    "NODE(_?NAME)?$": "spec.nodeName",
-    "POD_?NAME$": "metadata.name",
-    "POD_NAMESPACE$": "metadata.namespace",
-}
-_TUNING_NAME = re.compile(
-    r"(?i)(?:^|_)"
-    r"(?:FLUSH|LIMIT|SIZE|TIMEOUT|INTERVAL|RETRY|RETRIES|ACKS|COMPRESSION|BYTES|MAX|MIB)(?:_|$)"
+from lab.logs.inputs.draft import Key
+from lab.logs.inputs.stand_in_values import (
+    KNOWN_AT_RUN_TIME,
+    VariableChoice,
+    choose_value,
+    is_tuning,
+    lab_password,
 )
+
 _SET_BY_RUNTIME = re.compile(
     r"HOSTNAME|HOME|PATH|KUBERNETES_(?:SERVICE_|PORT).*|SPLUNK_MEMORY_LIMIT_MIB"
 )
@@ -75,12 +40,6 @@ _KIND_BY_REFERENCE = {
 }
 
 
-@functools.cache
-def lab_password() -> str:
-    """Return the password that stands in for the user's. It is the same throughout one process."""
-    return secrets.token_hex(12)
-
-
 class _Definition(NamedTuple):
     """Holds a variable's value, which is None if the input lacks it, and the key that it reads."""
 
@@ -88,49 +47,16 @@ class _Definition(NamedTuple):
     key: Key | None = None
 
 
-@dataclass(frozen=True, slots=True, repr=False)
-class VariableChoice:
-    """Holds the value that the lab gives to a variable, or to a file that is used like one.
-
-    `key` is the value of a Secret or a ConfigMap from which the container reads it. A `pod_field`,
-    such as `spec.nodeName`, takes the place of a fixed value.
-    """
-
-    name: Text
-    role: Role
-    value: str
-    key: Key | None = None
-    pod_field: str = ""
-
-    def describe(self) -> str:
-        """Return the value in words for the user, which never reveal a credential."""
-        if self.pod_field:
-            return f"the pod's {self.pod_field}"
-        if self.role == "password":
-            return "a password of the lab"
-        if self.role == "pem":
-            return "PEM text of the lab"
-        return f"the value {self.value}"
-
-
 @dataclass(slots=True, repr=False)
 class ContainerVariables:
-    """Answers a config's questions about variables. The objects stay unchanged until `apply`.
-
-    Args:
-        chosen: the lab's choices, by variable.
-        chosen_files: the lab's choices for files, by path.
-        used: the variables that the config has asked for.
-        public_values: the values that need not be hidden, even if they are in a Secret.
-        replaced_passwords: the user's passwords, which must be hidden although they are replaced.
-    """
+    """Answers a config's questions about variables. The objects stay unchanged until `apply`."""
 
     container: Container
-    chosen: dict[str, VariableChoice] = field(default_factory=dict)
-    chosen_files: dict[str, VariableChoice] = field(default_factory=dict)
-    used: set[str] = field(default_factory=set)
-    public_values: set[str] = field(default_factory=set)
-    replaced_passwords: set[str] = field(default_factory=set)
+    chosen: dict[str, VariableChoice] = field(default_factory=dict)  # Made-up values, by name.
+    chosen_files: dict[str, VariableChoice] = field(default_factory=dict)  # The same, by path.
+    used: set[str] = field(default_factory=set)  # The variables that the config has asked for.
+    public_values: set[str] = field(default_factory=set)  # Not hidden, even if from a Secret.
+    replaced_passwords: set[str] = field(default_factory=set)  # Reports must still hide these.
     _cached_definitions: dict[str, _Definition] | None = None
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
@@ -155,7 +81,7 @@ class ContainerVariables:
         return value if key else self.expand(value, role, within=name)
 
     def expand(self, text: str, role: Role = "", within: str = "") -> str:
-        """Expand `$(NAME)` as Kubernetes does.
+        """Expand `$(NAME)` as Kubernetes does, as in `--brokers=$(KAFKA_HOST):9092`.
 
         An argument sees all variables. The value of the variable `within` sees only earlier ones.
         """
@@ -188,13 +114,19 @@ class ContainerVariables:
         self.chosen_files[path] = self._choose(path, role, key)
         return self.chosen_files[path].value
 
-    def values(self, *, from_secrets: bool) -> dict[str, str]:
-        """Return the values that the input has, either those from Secrets or all the others."""
+    def plain_values(self) -> dict[str, str]:
+        """Return the values that the input has, except those from Secrets."""
         values = {}
         for name, (value, key) in self._definitions().items():
-            if value is not None and _is_in_secret(key) == from_secrets:
+            if value is not None and not _is_in_secret(key):
                 values[name] = value
         return values
+
+    def all_values(self) -> dict[str, str]:
+        """Return the values that the input has, with those from Secrets last."""
+        definitions = self._definitions().items()
+        values = {name: value for name, (value, _) in definitions if value is not None}
+        return self.plain_values() | values
 
     def is_unset(self, name: str) -> bool:
         """Return whether neither the input nor the container runtime gives a variable a value."""
@@ -205,9 +137,7 @@ class ContainerVariables:
         return [name for name, (value, _) in self._definitions().items() if value is None]
 
     def guessed(self) -> set[str]:
-        """Return the variables that got a filler, because neither role nor name told their use."""
-        without_role = [choice for choice in self.chosen.values() if not choice.role]
-        return {choice.name for choice in without_role if choice.value in (_ANY_TEXT, _ANY_FOLDER)}
+        return {choice.name for choice in self.chosen.values() if choice.is_guess}
 
     def set_address(self, name: Text, address: str) -> None:
         self.chosen[name] = VariableChoice(name, "url", address, self._definition_of(name).key)
@@ -225,8 +155,8 @@ class ContainerVariables:
         # Kubernetes requires each key that a variable reads, even if the config does not use it.
         for name, (value, key) in self._definitions().items():
             if value is None and key and name not in self.chosen:
-                place = f"the variables of the container {container.spec['name']}"
-                self.chosen[name] = self._choose(Text(name, place), "", key)
+                location = f"the variables of the container {container.spec['name']}"
+                self.chosen[name] = self._choose(Text(name, location), "", key)
 
         added = {}
         for name, choice in self.chosen.items():
@@ -273,36 +203,13 @@ class ContainerVariables:
         return self.chosen[name].value
 
     def _choose(self, name: Text, role: Role, key: Key | None) -> VariableChoice:
-        """Make up a value that fits a variable's role, or else its name."""
-        if role == "password" or (not role and CREDENTIAL_NAME.search(name)):
-            return VariableChoice(name, "password", lab_password(), key)
-        if role == "tuning" or (not role and _TUNING_NAME.search(name)):
-            cause = (
-                f"the variable {name} is not set, and its value may decide whether lines are lost"
+        if is_tuning(name, role):
+            raise mistake(
+                name,
+                f"the variable {name} is not set, and its value may decide whether lines are lost",
+                f"give it the value that it has in production: {self.how_to_set(name)}",
             )
-            advice = f"give it the value that it has in production: {self.how_to_set(name)}"
-            raise mistake(name, cause, advice)
-
-        # Each variable gets its own host, so that its output is counted by itself.
-        host = f"{dns_label(name)}.stand-in.test"
-        value_by_role = {
-            **_VALUE_BY_ROLE,
-            "host": host,
-            "url": f"https://{host}:443",
-            "loki_url": f"https://{host}:443/loki/api/v1/push",
-            "otlp_url": f"https://{host}:443/v1/logs",
-            "topic": f"logs-{self.container.draft.name}",
-            "state": f"{STATE_FOLDER}/{name.lower()}",
-            "file": f"/etc/lab-shipper-tls/{name.lower()}",
-            "pem": f"-----BEGIN STAND-IN {name.upper()}-----",
-        }
-        if role in value_by_role:
-            return VariableChoice(name, role, value_by_role[role], key)
-
-        pod_field = _look_up_by_name(_POD_FIELD_BY_NAME, name)
-        if pod_field and not key:
-            return VariableChoice(name, role, KNOWN_AT_RUN_TIME, pod_field=pod_field)
-        return VariableChoice(name, role, _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT, key)
+        return choose_value(name, role, key, self.container.draft.name)
 
     def _definition_of(self, name: str) -> _Definition:
         return self._definitions().get(name, _Definition())
@@ -347,11 +254,3 @@ def references(source: Object) -> list[tuple[str, Object]]:
 
 def _is_in_secret(key: Key | None) -> bool:
     return key is not None and key.kind == "Secret"
-
-
-def _look_up_by_name(table: Mapping[str, str], name: str) -> str | None:
-    """Return the value of the first pattern in a table that matches a variable's name."""
-    for pattern, value in table.items():
-        if re.search(pattern, name.upper()):
-            return value
-    return None

@@ -15,6 +15,7 @@ from lab.logs.formats.tree import Setting
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.draft import Draft, identity, pod_spec
+from lab.logs.inputs.namespaces import assign_namespaces
 from lab.logs.inputs.pod import set_variables
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
 from lab.logs.inputs.shipper import find_shipper
@@ -72,7 +73,7 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     """
     as_written = copy_draft(draft)
     selection.remove_generated_objects(as_written)
-    selection.assign_namespaces(as_written, source.namespace)
+    assign_namespaces(as_written, source.namespace)
 
     # `find_shipper` adds missing variables and files to the draft, so it gets a copy of its own.
     searched = copy_draft(as_written)

@@ -16,6 +16,7 @@ from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.logs.inputs import selection
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field, title
+from lab.logs.inputs.namespaces import assign_namespaces
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.edits import (
     AddArgument,
@@ -89,7 +90,7 @@ def _objects_by_assigned_identity(
     original_by_copy = {id(copy): original for copy, original in pairs}
 
     selection.remove_generated_objects(assigned)
-    selection.assign_namespaces(assigned, source.namespace)
+    assign_namespaces(assigned, source.namespace)
     return {identity(copy): original_by_copy[id(copy)] for copy in reversed(assigned.objects)}
 
 

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from lab.experiments.model import Workload
 from lab.logs import counter
 from lab.logs.accounting import LineCounts, account_for_lines, missing_periods
-from lab.logs.arrivals import TopicFollower
+from lab.logs.follower import TopicFollower
 from lab.logs.tally import parse
 from tests.support.fakes import FakeClock
 from tests.support.topics import FakeTopics, arrived, line, tally_file

@@ -16,7 +16,8 @@ from lab.adapters.kafka_topic import Cursor, Partition
 from lab.core.errors import LabError, Unavailable
 from lab.core.paths import project
 from lab.experiments.model import Workload
-from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.arrivals import LineArrivals
+from lab.logs.follower import TopicFollower
 from lab.logs.table import SHIPPERS
 from tests.support.fakes import FakeClock
 from tests.support.topics import FakeTopics, batch, line

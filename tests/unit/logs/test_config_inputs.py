@@ -6,8 +6,8 @@ import pytest
 
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.by_path import stock_configs
 from lab.logs.inputs.config import inspect_config
-from lab.logs.inputs.detect import stock_configs
 from lab.logs.load import load_deployment
 from lab.logs.plan import plan_lines
 from tests.support.shipper_inputs import (

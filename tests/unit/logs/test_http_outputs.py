@@ -9,7 +9,7 @@ import pytest
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import HttpAddress, ShipperInput
-from lab.logs.inputs.detect import stock_configs
+from lab.logs.inputs.by_path import stock_configs
 from lab.logs.load import load_deployment
 from lab.logs.plan import plan_lines
 from tests.support.shipper_inputs import (

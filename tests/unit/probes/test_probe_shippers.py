@@ -9,8 +9,8 @@ from lab.backends import observation
 from lab.core.errors import Aborted, Refused
 from lab.experiments.load import load_experiment
 from lab.experiments.model import Workload
-from lab.logs.arrivals import TopicFollower
 from lab.logs.containers import refuse_crashing_shipper
+from lab.logs.follower import TopicFollower
 from lab.probes.backlog import BacklogProbe
 from lab.probes.pods import PodWatch
 from lab.probes.shippers import ShipperUsageProbe, ShipperWatch

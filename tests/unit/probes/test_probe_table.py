@@ -7,7 +7,7 @@ import pytest
 from probe_fakes import Events, ignore, over_time, pod, sampled
 
 from lab.experiments.load import load_experiment
-from lab.logs.arrivals import TopicFollower
+from lab.logs.follower import TopicFollower
 from lab.logs.table import SHIPPERS
 from lab.probes.neighbour import (
     NeighbourContext,

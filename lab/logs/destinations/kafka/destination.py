@@ -13,8 +13,9 @@ from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.faults.fault import Fault
 from lab.faults.pause_broker import WITNESS_TIMEOUT_S, PauseBroker
-from lab.logs.arrivals import LineArrivals, TopicFollower
+from lab.logs.arrivals import LineArrivals
 from lab.logs.deployment import Deployment, Output
+from lab.logs.follower import TopicFollower
 from lab.logs.table import Shipper
 from lab.logs.topics import topic_pattern
 

@@ -15,7 +15,8 @@ from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section, sections
 from lab.logs.inputs import manifests
-from lab.logs.inputs.chart import inline_values, without_login
+from lab.logs.inputs.chart import inline_values
+from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.manifests import read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Origin, Release, WrappedValues, is_local

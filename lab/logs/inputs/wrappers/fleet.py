@@ -11,7 +11,7 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, listed, section
 from lab.logs.formats.yaml_files import yaml_documents
-from lab.logs.inputs.chart import without_login
+from lab.logs.inputs.credentials import without_login
 
 FLEET_NAMES = ("fleet.yaml", "fleet.yml")
 _FLEET_KEY = re.compile(r"(?m)^(?:defaultNamespace|targetCustomizations):")

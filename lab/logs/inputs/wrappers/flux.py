@@ -12,8 +12,8 @@ from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, decode, section
 from lab.logs.formats.yaml_files import yaml_config
-from lab.logs.inputs.chart import inline_values, possible_secrets
-from lab.logs.inputs.credentials import CREDENTIAL_NAME
+from lab.logs.inputs.chart import inline_values
+from lab.logs.inputs.credentials import CREDENTIAL_NAME, possible_secrets
 from lab.logs.inputs.manifests import YAML_SUFFIXES, read_text_file, shown_path
 from lab.logs.inputs.release import Origin, Release, WrappedValues, is_local
 from lab.logs.inputs.wrappers.fields import Fields, Metadata

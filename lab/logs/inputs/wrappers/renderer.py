@@ -15,6 +15,7 @@ from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.table import FORMATS, format_named
 from lab.logs.formats.text import TextFile
 from lab.logs.inputs import chart as charts
+from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.draft import Draft, dns_label
 from lab.logs.inputs.manifests import draft_of_files, shown_path
 from lab.logs.inputs.programs import is_other_program, other_program_title, shipper_title
@@ -177,7 +178,7 @@ class Renderer:
             if release.repository:
                 chart += f" from {release.repository}"
             sentence = f"The lab renders the chart {chart} with the values of {release.label}."
-            self.notes.append(charts.without_login(sentence))
+            self.notes.append(without_login(sentence))
         return charts.render(release, str(self.helm()))
 
     def read_from_chart(self, release: Release, name: str) -> TextFile | None:
@@ -197,7 +198,7 @@ class Renderer:
 
         if release := self.tested:
             draft.release = release
-            draft.unknown_keys = lambda: unknown_keys(release, str(self.helm()))
+            draft.describe_unknown_keys = lambda: unknown_keys(release, str(self.helm()))
             if release.name != GENERATED_NAME:
                 draft.name = dns_label(release.name)
         return draft
