@@ -1,7 +1,8 @@
-"""Makes the pods write `LOAD_BACKLOG_LINES` extra log lines, evenly within `LOAD_DURATION_S`.
+"""Makes the app write `LOAD_BACKLOG_LINES` extra log lines, evenly within `LOAD_DURATION_S`.
 
 In this way, a short pause of Kafka leaves the backlog of a long outage. The total must be exact, so
 each request asks for all lines that are due by now, which makes up for slow and failed requests.
+For example, if 500 of 1,000 lines are due and 480 were asked for, it requests `/log?lines=20`.
 """
 
 import math
@@ -14,19 +15,17 @@ from shared import DURATION_S, HOST_COUNT, PacedUser, run, users_for
 
 LINES_PER_HOST = math.ceil(int(os.environ["LOAD_BACKLOG_LINES"]) / HOST_COUNT)
 
-PLANNED_REQUESTS = 2520
-"""This is 60 requests a second for the 42 s in which `cascade` writes. So many small requests give
-all pods about the same number of lines. A longer writing spreads them at a lower rate."""
-RATE_MAX = 60.0
-"""At this rate, Locust already takes 0.16 of two slow cores, which the shippers need."""
-RATE_MIN = 10.0
-"""A writing of over 252 s keeps this rate, and so makes more requests than planned."""
-REQUESTS_PER_S = min(RATE_MAX, max(RATE_MIN, PLANNED_REQUESTS / DURATION_S))
+# The lines are spread over many small requests, so that all pods get about the same number. The
+# `cascade` experiment writes for 42 s at the highest rate, and a longer writing lowers the rate.
+PLANNED_REQUESTS = 42 * 60
+REQUESTS_PER_S_MAX = 60.0  # Locust then takes 0.16 of two slow cores, which the shippers need.
+REQUESTS_PER_S_MIN = 10.0
+REQUESTS_PER_S = min(REQUESTS_PER_S_MAX, max(REQUESTS_PER_S_MIN, PLANNED_REQUESTS / DURATION_S))
 
 APP_LINES_EACH_MAX = 50_000
 """The app refuses a request for more lines (images/workload/app.py)."""
 CATCH_UP_LINES_MAX = math.ceil(3 * LINES_PER_HOST / (REQUESTS_PER_S * DURATION_S))
-"""A request asks for three times its share at most, so that no pod gets all overdue lines."""
+"""A request asks for at most three times the average, so that no pod gets all overdue lines."""
 
 MARGIN_S = 4.0
 """The writing ends this early, to allow for this program's start and for repeated requests."""

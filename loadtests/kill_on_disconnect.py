@@ -20,13 +20,13 @@ SILENCE_S = 10.0
 """After this time, the lab has missed five heartbeats."""
 
 STOP_SENDING = b"!"
-"""The lab's request to stop sending (lab/workload/locust.py) is a byte that no heartbeat has."""
+"""With this byte, which no heartbeat contains, the lab asks Locust to send no more requests."""
 
 
 def main() -> int:
     """Run the program and return its exit code, or 0 if it had to be killed."""
     command = [sys.executable, *sys.argv[1:]]
-    environment = {**os.environ, "LOAD_PARENT_FD": "0"}  # The program listens to its stdin.
+    environment = {**os.environ, "LOAD_PARENT_FD": "0"}  # The program watches its own stdin.
 
     with subprocess.Popen(command, stdin=subprocess.PIPE, env=environment) as program:
         wait_for_exit_or_disconnect(program)
@@ -44,7 +44,7 @@ def wait_for_exit_or_disconnect(program: subprocess.Popen) -> None:
             continue
 
         message = os.read(STDIN, 4096)
-        if not message:
+        if not message:  # The connection has closed.
             return
         if STOP_SENDING in message:
             with contextlib.suppress(BrokenPipeError):

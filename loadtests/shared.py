@@ -42,8 +42,8 @@ from locust.env import Environment
 # Locust must come first, because it patches the standard library for gevent.
 import geventhttpclient.client
 
-# The client sends a request with one of these methods again if its connection is closed or reset
-# before the answer. The next try can reach another pod, which would hide the failed request.
+# By default, the client repeats a GET if its connection is closed or reset before the answer. The
+# next try can reach another pod, which would hide the failed request.
 geventhttpclient.client.IDEMPOTENT_METHODS = frozenset()
 
 FURTHER_HOSTS = os.environ.get("LOAD_FURTHER_HOSTS", "").split()
@@ -57,11 +57,7 @@ LINES_EACH = int(os.environ.get("LOAD_LINES_EACH", "200"))
 """Larger requests would load the pods unevenly, and smaller ones would cost more CPU."""
 DURATION_S = float(os.environ.get("LOAD_DURATION_S", "60"))
 
-_SINCE_ZERO_S = time.time() - float(os.environ.get("LOAD_ZERO_EPOCH_S") or time.time())
-ZERO_S = float(os.environ.get("LOAD_ZERO_S") or time.monotonic() - _SINCE_ZERO_S)
-"""The run began at this time on the monotonic clock. Without either variable, it begins now."""
-
-ROLE = os.environ.get("LOAD_ROLE", "")
+ROLE = os.environ.get("LOAD_ROLE", "local")
 WORKERS = int(os.environ.get("LOAD_WORKERS", "1"))
 MASTER_HOST = os.environ.get("LOAD_MASTER", "")
 MASTER_PORT = int(os.environ.get("LOAD_PORT", "5557"))
@@ -79,12 +75,23 @@ SPARE_FILES = 64
 PARENT_GONE_EXIT_CODE = 3
 COLUMNS = ("at_s", "epoch_s", "profile", "name", "latency_ms", "status", "error")
 
+
+def _read_run_start_s() -> float:
+    """Return the start of the run on this machine's monotonic clock. By default, that is now."""
+    if monotonic_s := os.environ.get("LOAD_ZERO_S"):
+        return float(monotonic_s)
+    if unix_time_s := os.environ.get("LOAD_ZERO_EPOCH_S"):
+        run_age_s = time.time() - float(unix_time_s)
+        return time.monotonic() - run_age_s
+    return time.monotonic()
+
+
+RUN_START_S = _read_run_start_s()
 open_requests = Group()
-open_requests_max = math.inf  # `run` lowers this to fit the limit on open files.
 
 
 def users_for(rate_per_s: float) -> int:
-    """Return how many users make up this rate, if each sends about once in `USER_PERIOD_S`."""
+    """Return the users for a rate: 20 for 10 requests a second, each sending every 2 s."""
     if rate_per_s <= 0:
         return 0
     wanted = max(2, round(rate_per_s * USER_PERIOD_S))
@@ -95,6 +102,7 @@ class PacedUser(FastHttpUser):
     """Runs its task once in every `period_s`, in a time slot of its own.
 
     A subclass sets `period_s`, and `fixed_count`, which is Locust's name for its number of users.
+    With 4 users and a period of 2 s, the first sends at 0, 2, 4 s, and the second at 0.5, 2.5 s.
     """
 
     abstract = True
@@ -105,6 +113,7 @@ class PacedUser(FastHttpUser):
 
     period_s = 1.0
     users_started = 0
+    open_requests_max: int | None = None  # `run` sets this if the open files are limited.
 
     def __init__(self, environment: Environment) -> None:
         # A request must never wait for a connection of the pool.
@@ -114,20 +123,22 @@ class PacedUser(FastHttpUser):
     def on_start(self) -> None:
         """Take a slot, so that the requests of all users on all workers are evenly spaced."""
         user_class = type(self)
+        # With 2 workers, the first has the slots 0, 2, 4, and the second 1, 3, 5.
         slot = user_class.users_started * WORKERS + self.environment.runner.worker_index
         user_class.users_started += 1
 
-        self._first_slot_s = ZERO_S + slot / self.fixed_count * self.period_s
+        self._first_slot_s = RUN_START_S + slot / self.fixed_count * self.period_s
         self._last_send_s = time.monotonic()
         gevent.sleep(self.wait_time())
 
     def wait_time(self) -> float:
-        """Book the user's next slot, and tell Locust the time until then, or 0 if it was missed."""
+        """Tell Locust how long to wait for the user's next slot, which is 0 if it was missed."""
         now_s = time.monotonic()
 
         # The last send was usually exactly on a slot, and rounding must not put it before that.
-        periods_passed = math.floor((self._last_send_s - self._first_slot_s) / self.period_s + 1e-6)
-        next_slot_s = self._first_slot_s + (periods_passed + 1) * self.period_s
+        periods_passed = (self._last_send_s - self._first_slot_s) / self.period_s
+        last_slot = math.floor(periods_passed + 1e-6)
+        next_slot_s = self._first_slot_s + (last_slot + 1) * self.period_s
 
         self._last_send_s = max(now_s, next_slot_s)
         return self._last_send_s - now_s
@@ -135,7 +146,7 @@ class PacedUser(FastHttpUser):
     def send(self, path: str, name: str) -> None:
         """Send a request without waiting for its answer. `name` is its kind in the CSV file."""
         # Skip a request for which no file is left, because its error would count against the app.
-        if len(open_requests) < open_requests_max:
+        if self.open_requests_max is None or len(open_requests) < self.open_requests_max:
             open_requests.spawn(self._request, path, name)
 
     def _request(self, path: str, name: str) -> None:
@@ -164,7 +175,7 @@ def run(profile: str, *user_classes: type[PacedUser]) -> None:
     environment = _create_environment(user_classes, first_host=sys.argv[1])
     _record_requests(profile, environment)
     rate_per_s = sum(user.fixed_count / user.period_s for user in environment.user_classes)
-    _raise_open_file_limit(rate_per_s)
+    PacedUser.open_requests_max = _reserve_connections(rate_per_s)
 
     stop_requested = Event()
     if parent_fd := os.environ.get("LOAD_PARENT_FD"):
@@ -193,51 +204,13 @@ def _create_environment(user_classes: Sequence[type[PacedUser]], first_host: str
     return Environment(user_classes=subclasses)
 
 
-def _start_runner(environment: Environment) -> runners.Runner:
-    # By default, the master drops a worker after 3 s of silence, which a busy node can exceed.
-    runners.HEARTBEAT_LIVENESS = 60
-
-    if ROLE == "worker":  # The master tells a worker which users to start.
-        return environment.create_worker_runner(MASTER_HOST, MASTER_PORT)
-
-    if ROLE:  # This is the master.
-        runner = environment.create_master_runner(MASTER_HOST, MASTER_PORT)
-        while len(runner.clients.ready) < WORKERS:
-            gevent.sleep(0.1)
-    else:
-        runner = environment.create_local_runner()
-
-    user_count = sum(user.fixed_count for user in environment.user_classes)
-    runner.start(user_count, spawn_rate=user_count)
-    return runner
-
-
-def _raise_open_file_limit(rate_per_s: float) -> None:
-    """Allow enough connections for all requests to time out, as far as the hard limit permits."""
-    global open_requests_max  # noqa: PLW0603
-    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if soft_limit == resource.RLIM_INFINITY:
-        return
-
-    needed = math.ceil(rate_per_s * (TIMEOUT_S + USER_PERIOD_S)) + SPARE_FILES
-    allowed = max(soft_limit, needed)
-    if hard_limit != resource.RLIM_INFINITY and hard_limit < needed:
-        allowed = hard_limit
-        sys.stderr.write(
-            f"requests that time out need {needed} open files, but only {hard_limit} are allowed: "
-            "raise `ulimit -Hn`\n"
-        )
-
-    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard_limit))
-    open_requests_max = allowed - SPARE_FILES
-
-
 def _record_requests(profile: str, environment: Environment) -> None:
     """From now on, write a row for each request when it ends."""
     path = os.environ["LOAD_CSV"]
     to_stdout = path == "-"
     destination = sys.stdout.fileno() if to_stdout else path
-    file = open(destination, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123 (until the end)
+    # The file stays open until the process exits.
+    file = open(destination, "a", buffering=1, newline="", encoding="utf-8")  # noqa: SIM115, PTH123
 
     writer = csv.writer(file)
     if not to_stdout and Path(path).stat().st_size == 0:
@@ -252,7 +225,9 @@ def _record_requests(profile: str, environment: Environment) -> None:
         exception: object = None,
         **_: object,
     ) -> None:
-        at_s = time.monotonic() - response_time / 1000 - ZERO_S  # Locust counts in milliseconds.
+        at_s = (
+            time.monotonic() - response_time / 1000 - RUN_START_S
+        )  # Locust counts in milliseconds.
         status = getattr(response, "status_code", 0) or ""
         error = f"{type(exception).__name__}: {exception}"[:200] if exception else ""
         latency_ms = f"{response_time:.2f}"
@@ -261,7 +236,48 @@ def _record_requests(profile: str, environment: Environment) -> None:
         )
 
 
+def _reserve_connections(rate_per_s: float) -> int | None:
+    """Raise the limit on open files, so that all requests can be waiting for their time-out.
+
+    Return how many connections may then be open at once, or None if there is no limit.
+    """
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if soft_limit == resource.RLIM_INFINITY:
+        return None
+
+    needed = math.ceil(rate_per_s * (TIMEOUT_S + USER_PERIOD_S)) + SPARE_FILES
+    allowed = max(soft_limit, needed)
+    if hard_limit != resource.RLIM_INFINITY and hard_limit < needed:
+        allowed = hard_limit
+        sys.stderr.write(
+            f"requests that time out need {needed} open files, but only {hard_limit} are allowed: "
+            "raise `ulimit -Hn`\n"
+        )
+
+    resource.setrlimit(resource.RLIMIT_NOFILE, (allowed, hard_limit))
+    return allowed - SPARE_FILES
+
+
 def _listen_to_parent(parent_fd: int, stop_requested: Event) -> None:
     while tp_read(parent_fd, 1):
         stop_requested.set()
     os._exit(PARENT_GONE_EXIT_CODE)  # The pipe has closed.
+
+
+def _start_runner(environment: Environment) -> runners.Runner:
+    # By default, the master drops a worker after 3 s of silence, which a busy node can exceed.
+    runners.HEARTBEAT_LIVENESS = 60
+
+    if ROLE == "worker":  # The master tells a worker which users to start.
+        return environment.create_worker_runner(MASTER_HOST, MASTER_PORT)
+
+    if ROLE == "master":
+        runner = environment.create_master_runner(MASTER_HOST, MASTER_PORT)
+        while len(runner.clients.ready) < WORKERS:
+            gevent.sleep(0.1)
+    else:
+        runner = environment.create_local_runner()
+
+    user_count = sum(user.fixed_count for user in environment.user_classes)
+    runner.start(user_count, spawn_rate=user_count)
+    return runner

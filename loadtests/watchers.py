@@ -15,7 +15,6 @@ LOAD_FIRST_QUERIES, or by default all of them.
 
 import asyncio
 import contextlib
-import functools
 import itertools
 import os
 import resource
@@ -39,11 +38,132 @@ QUERY_ERRORS = (OSError, EOFError, ValueError, KeyError, asyncio.LimitOverrunErr
 
 Connection = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 
+reported_problems: set[str] = set()
 
-@functools.cache
-def report_once(problem: str) -> None:
-    """Write a problem to standard error. The cache skips the call if the problem repeats."""
-    sys.stderr.write(f"a blocking query failed: {problem}\n")
+
+def main(number: str, server: str, workloads: str = "0") -> None:
+    """Run until the parent is gone or a signal arrives."""
+    allow_connections(int(number))
+    services = [service_name(index) for index in range(int(workloads))] or ["app"]
+    asyncio.run(keep_queries_open(int(number), server, services))
+
+
+def allow_connections(number: int) -> None:
+    """Raise the limit on open files, which is only 256 on macOS, or exit if that is not allowed."""
+    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    needed = number + SPARE_FILES
+    if soft_limit == resource.RLIM_INFINITY or soft_limit >= needed:
+        return
+
+    try:
+        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard_limit))
+    except ValueError:  # Going on with fewer queries would be another experiment.
+        sys.exit(
+            f"{number} queries need {needed} open files, but only {hard_limit} are allowed: "
+            "raise `ulimit -Hn`, or lower workload.watches"
+        )
+
+
+def service_name(index: int) -> str:
+    """Return workload-a to -z, then workload-a1, as in images/workload/registration.py."""
+    lap, letter = divmod(index, len(ascii_lowercase))
+    suffix = str(lap) if lap else ""
+    return f"workload-{ascii_lowercase[letter]}{suffix}"
+
+
+async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
+    """Run `number` watchers, of which the parent says how many are on, until its pipe closes."""
+    parent = asyncio.StreamReader()
+    pipe = os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb")
+    loop = asyncio.get_running_loop()
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(parent), pipe)
+
+    # From index 0, Consul would have to answer every watcher's first query at once.
+    indices = await read_indices(server, services[:number])
+    watched = itertools.islice(itertools.cycle(services), number)
+    watchers = [Watcher(server, service, indices.get(service, 0)) for service in watched]
+    tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
+
+    switch_on_first(watchers, int(os.environ.get("LOAD_FIRST_QUERIES", number)))
+    async for line in parent:
+        switch_on_first(watchers, int(line))
+
+    for task in tasks:
+        task.cancel()
+
+
+def switch_on_first(watchers: Sequence["Watcher"], count: int) -> None:
+    """Make sure that the first `count` watchers are on, and all others are off."""
+    for watcher in watchers[count:]:
+        watcher.switch_off()
+
+    newly_on = [watcher for watcher in watchers[:count] if not watcher.is_on.is_set()]
+    for position, watcher in enumerate(newly_on):
+        watcher.switch_on(delay_s=position * START_INTERVAL_S)
+
+
+async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
+    """Return the current index of each service, as far as Consul answers in time."""
+    indices = {}
+    with contextlib.suppress(*QUERY_ERRORS):
+        async with asyncio.timeout(FIRST_INDICES_TIMEOUT_S), connect(server) as connection:
+            for service in services:
+                indices[service] = await send_blocking_query(connection, service, 0)
+    return indices
+
+
+class Watcher:
+    """Sends one blocking query after another for a service, while it is switched on."""
+
+    def __init__(self, server: str, service: str, index: int) -> None:
+        self.is_on = asyncio.Event()
+        self._server = server
+        self._service = service
+        self._index = index
+        self._connect_delay_s = 0.0
+        # Queries go only to this connection. `switch_off` half-closes it and resets the attribute,
+        # so that it is not used again even if the watcher is switched back on at once.
+        self._usable_writer: asyncio.StreamWriter | None = None
+
+    def switch_on(self, delay_s: float) -> None:
+        """Connect after this delay, once the server has ended the last connection."""
+        self._connect_delay_s = delay_s
+        self.is_on.set()
+
+    def switch_off(self) -> None:
+        """Stop querying, and close only this side of the connection.
+
+        Consul 1.2 holds the query until its service changes, and so Docker's proxy keeps its files.
+        With a second connection beside each such query, the proxy can run out of files and exit.
+        The watcher therefore does not reconnect before the server's side has ended too.
+        """
+        self.is_on.clear()
+        if self._usable_writer:
+            with contextlib.suppress(OSError):
+                self._usable_writer.write_eof()
+            self._usable_writer = None
+
+    async def run(self) -> None:
+        """Send queries whenever the watcher is on. After an error, start again at index 0."""
+        while True:
+            await self.is_on.wait()
+            await asyncio.sleep(self._connect_delay_s)
+            try:
+                await self._query_until_switched_off()
+            except QUERY_ERRORS as error:
+                if self.is_on.is_set():  # Otherwise the connection was meant to end.
+                    report_once(f"its connection ended with {type(error).__name__}")
+                self._usable_writer = None
+                self._index = 0
+                self._connect_delay_s = RETRY_DELAY_S
+
+    async def _query_until_switched_off(self) -> None:
+        async with connect(self._server) as connection:
+            if not self.is_on.is_set():  # It was switched off while it was connecting.
+                return
+            _, self._usable_writer = connection
+            while self._usable_writer:
+                self._index = await send_blocking_query(connection, self._service, self._index)
 
 
 @contextlib.asynccontextmanager
@@ -73,21 +193,22 @@ async def send_blocking_query(connection: Connection, service: str, index: int) 
         status_line, headers = await read_head(reader)
         await skip_body(reader, headers)
 
-    status = status_line.split()[1:2]  # A slice, because a damaged line may have no second word.
-    if status == [b"200"]:
+    words = status_line.split()  # For example: http/1.1 200 ok
+    status = words[1] if len(words) > 1 else None
+    if status == b"200":
         # If the index goes backwards, Consul's API asks clients to start again from 0.
         next_index = int(headers[b"x-consul-index"])
         return next_index if next_index >= index else 0
 
     report_once(f"Consul answered {status_line.decode(errors='replace')}")
-    if status == [b"500"]:
+    if status == b"500":
         # The server has no leader. Keep the connection, because Docker's proxy may have no files
         # left for a second one.
         await asyncio.sleep(RETRY_DELAY_S)
         return 0
 
     # The lab counts the queries by their connections, so a rejected query must close its own.
-    # `Watcher.shed` explains why the server's side must end first.
+    # `Watcher.switch_off` explains why the server's side must end first.
     writer.write_eof()
     await reader.read()
     raise EOFError
@@ -116,127 +237,11 @@ async def skip_body(reader: asyncio.StreamReader, headers: dict[bytes, bytes]) -
     await reader.readline()
 
 
-class Watcher:
-    """Sends one query after another for a service. `admit` switches it on, and `shed` off."""
-
-    def __init__(self, server: str, service: str, index: int) -> None:
-        self._server = server
-        self._service = service
-        self._index = index
-        self._admitted = asyncio.Event()
-        self._connect_delay_s = 0.0
-        # This is the connection that may carry further queries. `shed` takes it away for good, so
-        # even after a quick `admit`, the loop ends and no query goes to a half-closed connection.
-        self._writer_in_use: asyncio.StreamWriter | None = None
-
-    def admit(self, delay_s: float) -> None:
-        """Connect after this delay, once the server has ended the last connection."""
-        self._connect_delay_s = delay_s
-        self._admitted.set()
-
-    def shed(self) -> None:
-        """Stop querying, and close this side of the connection.
-
-        Consul 1.2 holds the query until its service changes, and so Docker's proxy keeps its files.
-        With a second connection beside each such query, the proxy can run out of files and exit.
-        The watcher therefore waits for the server's side to end too.
-        """
-        self._admitted.clear()
-        if self._writer_in_use:
-            with contextlib.suppress(OSError):
-                self._writer_in_use.write_eof()
-            self._writer_in_use = None
-
-    async def run(self) -> None:
-        """Send queries whenever the watcher is admitted. After an error, start again at index 0."""
-        while True:
-            await self._admitted.wait()
-            await asyncio.sleep(self._connect_delay_s)
-            try:
-                await self._query_until_shed()
-            except QUERY_ERRORS as error:
-                if self._admitted.is_set():  # After `shed`, the connection is meant to end.
-                    report_once(f"its connection ended with {type(error).__name__}")
-                self._writer_in_use = None
-                self._index = 0
-                self._connect_delay_s = RETRY_DELAY_S
-
-    async def _query_until_shed(self) -> None:
-        async with connect(self._server) as connection:
-            # The watcher may have been shed while it was connecting.
-            _, writer = connection
-            self._writer_in_use = writer if self._admitted.is_set() else None
-            while self._writer_in_use:
-                self._index = await send_blocking_query(connection, self._service, self._index)
-
-
-async def read_indices(server: str, services: Sequence[str]) -> dict[str, int]:
-    """Return the current index of each service, as far as Consul answers in time."""
-    indices = {}
-    with contextlib.suppress(*QUERY_ERRORS):
-        async with asyncio.timeout(FIRST_INDICES_TIMEOUT_S), connect(server) as connection:
-            for service in services:
-                indices[service] = await send_blocking_query(connection, service, 0)
-    return indices
-
-
-async def keep_queries_open(number: int, server: str, services: Sequence[str]) -> None:
-    """Run `number` watchers, and admit as many as the parent allows, until its pipe closes."""
-    parent = asyncio.StreamReader()
-    pipe = os.fdopen(int(os.environ["LOAD_PARENT_FD"]), "rb")
-    loop = asyncio.get_running_loop()
-    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(parent), pipe)
-
-    # From index 0, Consul would have to answer every watcher's first query at once.
-    indices = await read_indices(server, services[:number])
-    watched = itertools.islice(itertools.cycle(services), number)
-    watchers = [Watcher(server, service, indices.get(service, 0)) for service in watched]
-    tasks = [asyncio.create_task(watcher.run()) for watcher in watchers]
-
-    # The first `admitted` watchers are on. A new limit sheds or admits those in between.
-    admitted = 0
-    line = os.environ.get("LOAD_FIRST_QUERIES", str(number))
-    while line:
-        limit = min(number, int(line))
-        for watcher in watchers[limit:admitted]:
-            watcher.shed()
-        for position, watcher in enumerate(watchers[admitted:limit]):
-            watcher.admit(delay_s=position * START_INTERVAL_S)
-        admitted = limit
-        line = (await parent.readline()).decode()
-
-    for task in tasks:
-        task.cancel()
-
-
-def allow_connections(number: int) -> None:
-    """Raise the limit on open files, which is only 256 on macOS, or exit if that is not allowed."""
-    soft_limit, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    needed = number + SPARE_FILES
-    if soft_limit == resource.RLIM_INFINITY or soft_limit >= needed:
-        return
-
-    try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (needed, hard_limit))
-    except ValueError:  # Going on with fewer queries would be another experiment.
-        sys.exit(
-            f"{number} queries need {needed} open files, but only {hard_limit} are allowed: "
-            "raise `ulimit -Hn`, or lower workload.watches"
-        )
-
-
-def service_name(index: int) -> str:
-    """Name a service like images/workload/registration.py: workload-a to -z, then workload-a1."""
-    lap, letter = divmod(index, len(ascii_lowercase))
-    suffix = str(lap) if lap else ""
-    return f"workload-{ascii_lowercase[letter]}{suffix}"
-
-
-def main(number: str, server: str, workloads: str = "0") -> None:
-    """Run until the parent is gone or a signal arrives."""
-    allow_connections(int(number))
-    services = [service_name(index) for index in range(int(workloads))] or ["app"]
-    asyncio.run(keep_queries_open(int(number), server, services))
+def report_once(problem: str) -> None:
+    """Write a problem to standard error, unless another query has had it before."""
+    if problem not in reported_problems:
+        reported_problems.add(problem)
+        sys.stderr.write(f"a blocking query failed: {problem}\n")
 
 
 if __name__ == "__main__":

@@ -24,7 +24,8 @@ SIMULATOR_CODE = "the simulator's code"
 
 BYTE_DIGESTS_FILE = Path(__file__).with_name("byte_digests.json")
 """Older studies have digests of whole files. For the lab's own files, this file maps each such
-digest to the digest without comments."""
+digest to the digest without comments. It also maps the digests of load tests that were only
+restructured since to those of today's files."""
 
 EQUAL_SIMULATOR_DIGESTS = ("1b88ee0eff808eff", "61f12f4a493edc99", "21e55d03190bb637")
 """The simulators of the commits 04209df7, 3a307327 and 8f63a130 give the same events as today's
