@@ -1,9 +1,10 @@
 """Generates the load on an existing cluster, with programs that run in pods.
 
-There the requests must not pass the API server, so they cannot come from this machine. Each load
-pod runs a Locust worker, and the first one also runs Locust's master and the Consul watchers. The
-workers print their requests, and threads of the lab copy them into the run's file. Every program
-runs under loadtests/kill_on_disconnect.py, so none outlives the lab by more than 10 s.
+There the requests must not pass through the API server, so they cannot come from this machine. Each
+load pod runs a Locust worker. The first pod also runs Locust's master, and loadtests/watchers.py,
+which keeps long-polling queries open at Consul. The workers print a CSV row for each request, and
+the lab copies these rows into the run's file. No program outlives the lab by more than 10 s,
+because each runs under loadtests/kill_on_disconnect.py.
 """
 
 import math
@@ -32,14 +33,11 @@ REQUESTS_PER_WORKER = 200
 
 CSV_HEADER = b"at_s,epoch_s,profile,name,latency_ms,status,error\r\n"
 
-STANDARD_OUTPUT = "-"
-"""With this file name, Locust prints its requests. A pod cannot reach the run's own file."""
-
 FIRST_REQUEST_TIMEOUT_S = 60
 """Master and worker start in 3 s with a core each, but a small node has only a fraction of one."""
 
 StartInPod = Callable[[str, Sequence[str], Path], ChildProcess]
-"""Such a function takes the name of a pod, a command to run there, and a file for its errors."""
+"""The arguments are the name of a pod, a command to run there, and a file for its errors."""
 
 
 def workers_for(workload: Workload) -> int:
@@ -63,73 +61,69 @@ class LoadInPods:
         self._list_pods = pods
         self._start_in_pod = start
         self._log = settings.csv.with_name("locust.log")
+        self._requests = _RequestsFile(settings.csv)
 
-        # Even a role with only one program has a list, so that all can be stopped alike.
-        self._master: list[ChildProcess] = []
-        self._workers: list[ChildProcess] = []
-        self._stopped_workers: list[ChildProcess] = []
-        self._watchers: list[ChildProcess] = []
-        self._backlog: list[ChildProcess] = []
-
-        self._copy_threads: list[threading.Thread] = []
-        self._csv_lock = threading.Lock()
-        self._first_request = threading.Event()
+        self._master = _ProgramGroup()
+        self._workers = _ProgramGroup()
+        self._backlog = _ProgramGroup()
+        self._watchers = _ProgramGroup()
+        self._draining_workers = _ProgramGroup()  # They only wait for their open requests.
 
     def start(self, profile: str, duration_s: float) -> None:
         """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
 
-        The call blocks until the run's first request is recorded, a program fails, or
-        `FIRST_REQUEST_TIMEOUT_S` is over. It raises in none of these cases: the run goes on while
-        a slow Locust is still starting, and learns of a failed one from `problem`.
+        This waits for the run's first request, but raises nothing if that does not come. The run
+        goes on while a slow Locust is still starting, and learns of a failed one from `problem`.
         """
         self._stop_sending()
-        settings = self._settings
         address_by_pod = self._list_pods()
         first_pod = next(iter(address_by_pod))
 
-        variables = locust_environment(settings, duration_s)
-        variables["LOAD_CSV"] = STANDARD_OUTPUT
-        variables["LOAD_MASTER"] = address_by_pod[first_pod]
-        variables["LOAD_WORKERS"] = str(len(address_by_pod))
-        _mark_zero_as_unix_time(variables)
-
-        locust = [f"loadtests/{profile}.py", settings.host]
-        self._master.append(self._spawn(first_pod, locust, {**variables, "LOAD_ROLE": "master"}))
-        for pod in address_by_pod:
-            self._workers.append(self._spawn(pod, locust, {**variables, "LOAD_ROLE": "worker"}))
-
-        if settings.watches and not self._watchers:
-            arguments = [str(settings.watches), CONSUL_ADDRESS, str(settings.workloads)]
-            self._watchers.append(self._spawn(first_pod, ["loadtests/watchers.py", *arguments], {}))
+        self._start_locust(profile, duration_s, address_by_pod, master_pod=first_pod)
+        if self._settings.watches and not self._watchers:
+            self._start_watchers(first_pod)
 
         for _second in range(FIRST_REQUEST_TIMEOUT_S):
-            if self._first_request.wait(1.0) or self.problem():
+            if self._requests.has_rows.wait(1.0) or self.problem():
                 return
 
-    def start_backlog(self, lines: int, duration_s: float) -> None:
-        """Start a second Locust, which makes the pods write these lines within `duration_s`."""
-        variables = backlog_environment(self._settings, lines, duration_s)
-        _mark_zero_as_unix_time(variables)
+    def _start_locust(
+        self, profile: str, duration_s: float, address_by_pod: Mapping[str, str], master_pod: str
+    ) -> None:
+        argv = [f"loadtests/{profile}.py", self._settings.host]
+        variables = _with_unix_time(locust_environment(self._settings, duration_s))
+        variables["LOAD_CSV"] = "-"  # This is standard output. A pod cannot reach the run's file.
+        variables["LOAD_MASTER"] = address_by_pod[master_pod]
+        variables["LOAD_WORKERS"] = str(len(address_by_pod))
 
+        self._master.append(self._spawn(master_pod, argv, {**variables, "LOAD_ROLE": "master"}))
+        for pod in address_by_pod:
+            self._workers.append(self._spawn(pod, argv, {**variables, "LOAD_ROLE": "worker"}))
+
+    def _start_watchers(self, pod: str) -> None:
+        arguments = [str(self._settings.watches), CONSUL_ADDRESS, str(self._settings.workloads)]
+        self._watchers.append(self._spawn(pod, ["loadtests/watchers.py", *arguments], {}))
+
+    def start_backlog(self, lines: int, duration_s: float) -> None:
+        """Start a second Locust, which makes the app log this many lines within `duration_s`."""
+        argv = ["loadtests/backlog.py", self._settings.host]
+        variables = _with_unix_time(backlog_environment(self._settings, lines, duration_s))
         first_pod = next(iter(self._list_pods()))
-        locust = ["loadtests/backlog.py", self._settings.host]
-        self._backlog.append(self._spawn(first_pod, locust, variables))
+        self._backlog.append(self._spawn(first_pod, argv, variables))
 
     def stop_backlog(self) -> None:
-        _stop_programs(self._backlog)
+        self._backlog.stop()
 
     def stop(self) -> None:
         """Stop all programs that are running, and wait until the open requests are recorded."""
         self._stop_sending()
-        _stop_programs(self._backlog)
-        _stop_programs(self._watchers)
+        self._backlog.stop()
+        self._watchers.stop()
 
-        for worker in self._stopped_workers:
+        for worker in self._draining_workers:
             worker.wait(LAST_REQUESTS_S)
-        _stop_programs(self._stopped_workers)
-
-        for thread in self._copy_threads:
-            thread.join(KILL_GRACE_S)
+        self._draining_workers.stop()
+        self._requests.wait_for_last_rows()
 
     def problem(self) -> str | None:
         """Return how a program has failed, with the end of the log, or None if none has."""
@@ -143,48 +137,65 @@ class LoadInPods:
         """Ask the workers to stop, and leave them to wait for their open requests."""
         for worker in self._workers:
             worker.send(STOP_SENDING)
-        self._stopped_workers += self._workers
-        self._workers = []
-
-        # The master cannot wait, because the next one needs its port.
-        _stop_programs(self._master)
+        self._draining_workers += self._workers
+        self._workers = _ProgramGroup()
+        self._master.stop()  # The next master needs its port at once.
 
     def _spawn(self, pod: str, argv: Sequence[str], variables: Mapping[str, str]) -> ChildProcess:
-        """Start a Python program in a pod, and a thread that records the requests it prints."""
+        """Start a Python program in a pod, and record the requests that it prints."""
         assignments = [f"{name}={value}" for name, value in variables.items()]
         command = ["env", *assignments, "python3", "-S", "loadtests/kill_on_disconnect.py", *argv]
         program = self._start_in_pod(pod, command, self._log)
-
-        thread = threading.Thread(
-            target=self._copy_requests, args=(program,), name=f"requests of {pod}", daemon=True
-        )
-        self._copy_threads.append(thread)
-        thread.start()
+        self._requests.copy_rows_from(program, pod)
         return program
 
-    def _copy_requests(self, program: ChildProcess) -> None:
+
+def _with_unix_time(variables: Mapping[str, str]) -> dict[str, str]:
+    """Pass the start of the run as Unix time, since a pod does not share our monotonic clock."""
+    renamed = dict(variables)
+    renamed["LOAD_ZERO_EPOCH_S"] = renamed.pop("LOAD_ZERO_S")
+    return renamed
+
+
+class _ProgramGroup(list[ChildProcess]):
+    """Lists running programs that are stopped together."""
+
+    def stop(self) -> None:
+        # A program exits when its input closes. All inputs close first, so they exit in parallel.
+        for program in self:
+            program.close_stdin_and_wait(within_s=0)
+
+        while self:
+            program = self.pop()
+            program.wait(KILL_GRACE_S)
+            program.end(KILL_GRACE_S)
+
+
+class _RequestsFile:
+    """Collects the CSV rows that several programs print in one file, with a thread for each."""
+
+    def __init__(self, path: Path) -> None:
+        self.has_rows = threading.Event()
+        self._path = path
+        self._lock = threading.Lock()
+        self._threads: list[threading.Thread] = []
+
+    def copy_rows_from(self, program: ChildProcess, pod: str) -> None:
+        name = f"requests of {pod}"
+        thread = threading.Thread(target=self._copy, args=(program,), name=name, daemon=True)
+        self._threads.append(thread)
+        thread.start()
+
+    def wait_for_last_rows(self) -> None:
+        for thread in self._threads:
+            thread.join(KILL_GRACE_S)
+
+    def _copy(self, program: ChildProcess) -> None:
         with program.output:
             for row in program.output:
-                with self._csv_lock, self._settings.csv.open("ab") as file:
+                with self._lock, self._path.open("ab") as file:
                     if file.tell() == 0:
                         file.write(CSV_HEADER)
                     if row.endswith(b"\n"):  # A row that was cut short would spoil the next one.
                         file.write(row)
-                self._first_request.set()
-
-
-def _mark_zero_as_unix_time(variables: dict[str, str]) -> None:
-    """Tell Locust that the start of the run is given in Unix time, not on its monotonic clock."""
-    variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
-
-
-def _stop_programs(programs: list[ChildProcess]) -> None:
-    """Stop the programs, and empty the list."""
-    # A program ends when its input closes. All inputs close first, so that they end in parallel.
-    for program in programs:
-        program.close_stdin_and_wait(0)
-
-    while programs:
-        program = programs.pop()
-        program.close_stdin_and_wait(KILL_GRACE_S)
-        program.end(KILL_GRACE_S)
+                self.has_rows.set()

@@ -1,9 +1,13 @@
 """Generates the load with processes on this machine, and defines the settings of any load.
 
-*Locust* sends the users' requests, and the *watchers* keep blocking queries open at Consul. Both
-are separate programs (loadtests/), because importing Locust would patch the lab's own process. They
-exit on request or when the lab ends, and Locust also after its duration. A Locust that is asked to
-stop still waits for its open requests, so that the slowest ones are recorded too.
+The load comes from programs in loadtests/, because importing Locust would patch the lab's process:
+
+* The *profile*, steady.py or flood.py, sends the users' requests with Locust.
+* backlog.py is a second Locust, which makes the app write extra log lines.
+* watchers.py keeps *blocking queries* open at Consul, which wait until a service changes.
+
+All of them exit when the lab does. A profile that is asked to stop still waits for its open
+requests, so that the slowest ones are recorded too.
 """
 
 import os
@@ -21,7 +25,7 @@ from lab.core.requests import REQUESTS_FILES, TIMEOUT_MS
 from lab.experiments.model import Workload
 
 REQUESTS_FILE = REQUESTS_FILES[0]
-"""New runs write this file. The other name is only that of older runs."""
+"""A new run records its requests in this file. The further names are those of older versions."""
 
 KILL_GRACE_S = 5.0
 """SIGKILL follows SIGTERM after this time. An idle machine needs 0.5 s, and waiting longer would
@@ -87,10 +91,7 @@ class LoadSettings:
 
 
 class LocalLoadGenerator:
-    """Implements `LoadGenerator` and `BlockingQueries` with child processes.
-
-    One *profile*, a Locust program in loadtests/, runs at a time. The watchers outlast a change.
-    """
+    """Implements `LoadGenerator` and `BlockingQueries` with child processes."""
 
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
@@ -98,7 +99,7 @@ class LocalLoadGenerator:
         self._profile: ChildProcess | None = None
         self._backlog: ChildProcess | None = None
         self._watchers: ChildProcess | None = None
-        self._stopped_profiles: list[ChildProcess] = []
+        self._draining_profiles: list[ChildProcess] = []  # They only wait for their open requests.
 
     def start(self, profile: str, duration_s: float) -> None:
         """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
@@ -110,16 +111,28 @@ class LocalLoadGenerator:
 
         argv = locust_argv(profile, self._settings.host)
         self._profile = self._start_child(argv, locust_environment(self._settings, duration_s))
-        self.start_watchers(self._settings.watches)
+        self.start_watchers(open_queries=self._settings.watches)
 
-    def start_watchers(self, queries: int) -> None:
-        """Start the watchers with this many of their queries open, unless they are running."""
+    def start_watchers(self, open_queries: int) -> None:
+        """Start watchers.py if the load has blocking queries, unless it is running already.
+
+        At first only `open_queries` of the queries are open. `limit_queries` changes that number.
+        """
         if self._settings.watches and self._watchers is None:
             argv = watchers_argv(self._settings)
-            self._watchers = self._start_child(argv, {"LOAD_FIRST_QUERIES": str(queries)})
+            self._watchers = self._start_child(argv, {"LOAD_FIRST_QUERIES": str(open_queries)})
+
+    def limit_queries(self, number: int) -> None:
+        """Keep only this many queries open. The others close at once, until the limit is raised."""
+        if self._watchers:
+            self._watchers.send(f"{number}\n".encode())
+
+    def count_open_queries(self) -> int:
+        """Count the connections of watchers.py, one for each query."""
+        return count_tcp_connections(self._watchers.pid) if self._watchers else 0
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
-        """Start a second Locust, which makes the pods write these lines within `duration_s`."""
+        """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = locust_argv("backlog", self._settings.host)
         variables = backlog_environment(self._settings, lines, duration_s)
         self._backlog = self._start_child(argv, variables)
@@ -137,20 +150,10 @@ class LocalLoadGenerator:
             self._watchers.end(KILL_GRACE_S)
             self._watchers = None
 
-        # A stopped Locust exits once its open requests have ended, and is killed only if it is
-        # late. It stays listed during the wait, so that an interrupted `stop` can be repeated.
-        while self._stopped_profiles:
-            self._stopped_profiles[-1].wait(LAST_REQUESTS_S)
-            self._stopped_profiles.pop().end(KILL_GRACE_S)
-
-    def limit_queries(self, number: int) -> None:
-        """Keep only this many queries open. The others close at once, until the limit is raised."""
-        if self._watchers:
-            self._watchers.send(f"{number}\n".encode())
-
-    def count_open_queries(self) -> int:
-        """Ask the operating system how many connections the watchers have to Consul."""
-        return count_tcp_connections(self._watchers.pid) if self._watchers else 0
+        # A profile stays listed during the wait, so that an interrupted `stop` can be repeated.
+        while self._draining_profiles:
+            self._draining_profiles[-1].wait(LAST_REQUESTS_S)
+            self._draining_profiles.pop().end(KILL_GRACE_S)
 
     def problem(self) -> str | None:
         """Return which program has failed, with the end of the log, or None if none has."""
@@ -172,7 +175,7 @@ class LocalLoadGenerator:
         """Ask the running profile to stop, and leave it to wait for its open requests."""
         if self._profile:
             self._profile.send(STOP_SENDING)
-            self._stopped_profiles.append(self._profile)
+            self._draining_profiles.append(self._profile)
             self._profile = None
 
 
