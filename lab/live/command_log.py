@@ -85,6 +85,23 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     return path
 
 
+def _command_name(arguments: Sequence[str]) -> str:
+    """Return the first plain word, such as "run" for `--verbose run cascade`."""
+    for argument in arguments:
+        if re.fullmatch("[a-z][a-z-]*", argument):
+            return argument
+    return "lab"
+
+
+def _delete_old_logs(command: str) -> None:
+    # The time in a name begins with the "2" of its year, and sorts the names by age.
+    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))
+    kept = FILES_KEPT_PER_COMMAND - 1  # One more is about to begin.
+    for path in oldest_first[:-kept]:
+        path.unlink(missing_ok=True)
+        path.with_name(f"{path.name}.1").unlink(missing_ok=True)
+
+
 def close_log(code: int) -> None:
     """Log the exit code and close the file. A silent command that succeeded leaves no file."""
     for handler in list(log.handlers):
@@ -109,7 +126,7 @@ def last_failed_command_log() -> Path | None:
 
 
 def without_set_values(arguments: Sequence[str]) -> list[str]:
-    """Return a shipper command's arguments with `***` in place of whatever can be a password.
+    """Return the arguments of `lab shipper` with `***` in place of whatever can be a password.
 
     This hides the value of each `--set`, the login and the query of each `--destination`, and the
     password in any URL, such as a chart's. For example, `--set token=abc` becomes
@@ -129,7 +146,8 @@ def without_set_values(arguments: Sequence[str]) -> list[str]:
 
 def _hide_login_and_query(destination: str) -> str:
     """Turn `loki=https://me:pw@host/push?key=1` into `loki=https://***@host/push?***`."""
-    before_login = r"(?:--destination=)?(?:[\w-]+=)?(?:\w+://)?"
+    before_login = r"(?:--destination=)?(?:[\w-]+=)?(?:\w+://)?"  # The option, a name, the scheme
+    # Everything from there to the last "@" counts as the login.
     without_login = re.sub(rf"(?s)^({before_login}).*@", r"\1***@", destination)
     return re.sub(r"(?s)\?.*", "?***", without_login)
 
@@ -142,20 +160,3 @@ def _hide_url_password(argument: str) -> str:
 def _hide_assigned_value(assignment: str) -> str:
     """Turn `key=value` into `key=***`, also after `--set=`."""
     return re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", assignment)
-
-
-def _command_name(arguments: Sequence[str]) -> str:
-    """Return the first plain word, such as "run" for `--verbose run cascade`."""
-    for argument in arguments:
-        if re.fullmatch("[a-z][a-z-]*", argument):
-            return argument
-    return "lab"
-
-
-def _delete_old_logs(command: str) -> None:
-    # The time in a name begins with the "2" of its year, and sorts the names by age.
-    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))
-    kept = FILES_KEPT_PER_COMMAND - 1  # One more is about to begin.
-    for path in oldest_first[:-kept]:
-        path.unlink(missing_ok=True)
-        path.with_name(f"{path.name}.1").unlink(missing_ok=True)

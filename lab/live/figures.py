@@ -1,23 +1,23 @@
-"""Formats the latest figures of a run, for both the picture (`frame`) and the plain lines.
+"""Formats the latest measurements of a run, for the terminal's live view and for plain output.
 
-A figure that no probe has measured is shown as a question mark, and never as 0.
+An unknown value is shown as a question mark, and never as 0. `RunState.values` has the latest
+value for each pair of what was measured and where, such as `("pods_running", "lab")`.
 """
 
 from collections.abc import Mapping, Sequence
 
 from lab.core.formatting import NBSP, number
-from lab.report.run.state import TIMED_PHASES, RunState
+from lab.report.run.state import RunState
 
 UNKNOWN = "?"
 
+_MS_UP_TO_TIMEOUT = "answer ms"
+"""With this unit, `number` writes a latency at or above the time-out as ">10 s"."""
+
 
 def is_past_steady_phase(state: RunState) -> bool:
-    """Return whether the steady phase is over, so that times can be shown on the report's clock.
-
-    That clock counts from a later moment, usually Kafka's return, which is open until then.
-    """
-    _steady, *later_phases = TIMED_PHASES
-    return any(phase in state.begun for phase in later_phases)
+    """Return whether any of the phases that follow the steady state has begun."""
+    return any(phase in state.begun for phase in ("outage", "flood", "recovery"))
 
 
 def not_ready_nodes(state: RunState) -> list[str]:
@@ -31,10 +31,10 @@ def not_ready_nodes(state: RunState) -> list[str]:
 
 
 def format_consul_p99(state: RunState) -> str:
-    """Return the latency of Consul's reads, such as "4.5 ms" or ">10 s"."""
+    """Return the latency of Consul's reads, such as "4.5 ms", or ">10 s" if they time out."""
     if state.p99_ms is None:
         return UNKNOWN
-    return _format_number(state.p99_ms, "answer ms")
+    return _format_number(state.p99_ms, _MS_UP_TO_TIMEOUT)
 
 
 def format_consul_p99_and_steady(state: RunState) -> str:
@@ -46,17 +46,18 @@ def format_consul_p99_and_steady(state: RunState) -> str:
 
 def format_member_counts(state: RunState) -> str:
     """Return the members of Consul's gossip pool, such as "44 alive, 9 failed"."""
-    series_by_label = {"alive": "members_alive", "failed": "members_failed", "left": "members_left"}
-    return _format_counts(state, "pool", series_by_label)
+    labels = ("alive", "failed", "left")
+    counts = {label: state.values.get((f"members_{label}", "pool")) for label in labels}
+    return _format_counts(counts, shown_if_zero="alive")
 
 
 def format_pod_counts(
-    state: RunState, pod_states: Sequence[str] = ("running", "pending", "terminating")
+    state: RunState, labels: Sequence[str] = ("running", "pending", "terminating")
 ) -> str:
-    """Return the pods in each of `pod_states` and the evictions: "41 running, 9 evicted"."""
-    series_by_label = {pod_state: f"pods_{pod_state}" for pod_state in pod_states}
-    series_by_label["evicted"] = "evictions_total"
-    return _format_counts(state, "lab", series_by_label)
+    """Return the pods in each of these states, and the evictions: "41 running, 9 evicted"."""
+    counts = {label: state.values.get((f"pods_{label}", "lab")) for label in labels}
+    counts["evicted"] = state.values.get(("evictions_total", "lab"))
+    return _format_counts(counts, shown_if_zero="running")
 
 
 def format_log_backlog(state: RunState) -> str:
@@ -67,17 +68,13 @@ def format_log_backlog(state: RunState) -> str:
     return f"{_format_number(backlog_bytes, 'B')} in fullest pod"
 
 
-def _format_counts(state: RunState, target: str, series_by_label: Mapping[str, str]) -> str:
-    """Join the latest count of each series with its label. A 0 is left out, except for the first.
-
-    `target` is what the series were measured on, such as "pool" for Consul's gossip pool.
-    """
-    counts = []
-    for position, (label, series) in enumerate(series_by_label.items()):
-        count = state.values.get((series, target))
-        if count is not None and (count != 0 or position == 0):
-            counts.append(f"{count:.0f} {label}")
-    return ", ".join(counts) or UNKNOWN
+def _format_counts(counts: Mapping[str, float | None], shown_if_zero: str) -> str:
+    """Turn `{"alive": 44, "failed": 0, "left": None}` into "44 alive"."""
+    parts = []
+    for label, count in counts.items():
+        if count is not None and (count != 0 or label == shown_if_zero):
+            parts.append(f"{count:.0f} {label}")
+    return ", ".join(parts) or UNKNOWN
 
 
 def _format_number(value: float, unit: str) -> str:

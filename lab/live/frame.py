@@ -1,18 +1,17 @@
 """Lays out one *frame*: the picture of a run that the terminal shows at one moment.
 
-A frame has a header, a *strip* (a row along the time axis) for each node, three sparklines, the
-status, and the *links*: the numbered steps of the cascade, which *fire* when the run shows them.
-
-    cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s
-             ▏steady▏outage ▏flood  ▏observation
-    w3       ──────────▒···························· not Ready 1 s
-    p99      ▆    ▂    █···························· >10 s (steady 4.5 ms)
-    pods     41 running, 9 evicted
+    cascade · outage 15 s of 40 s · 2 min 40 s left · at -25 s                header
+             ▏steady▏outage ▏flood  ▏observation                              ruler
+    w3       ──────────▒···························· not Ready 1 s            nodes
+    p99      ▆    ▂    █···························· >10 s (steady 4.5 ms)    sparklines
+    pods     41 running, 9 evicted                                            status
     faults   pause-broker injected, heals in 25 s (watchdog at +30 s)
-    ● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady
+    ● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady                      links
 
-Times with a sign are on the report's clock, whose zero is usually the return of Kafka. A narrow
-terminal gets no figures to the right of the strips, and a low one loses whole lines.
+A row along the time axis is a *strip*, and the text to its right is its *figure*. A *link* is a
+numbered step of the cascading failure, which *fires* when the run shows it. Times with a sign
+count from a key moment of the run, usually the return of Kafka. A narrow terminal gets no figures,
+and a low one loses whole lines.
 """
 
 import textwrap
@@ -49,13 +48,14 @@ NARROW_STATUS_LABEL_COLUMNS = 6
 COLUMNS_PER_LINK = 20
 """One link takes this many columns for its symbol, number, name and time."""
 NODE_LINES_MIN = 2
+"""The nodes get at least the ruler and a summary."""
 
 SPARKLINE_SCALES = {
     # The latency, in ms, ranges from a fast answer to the probes' time-out.
-    "p99": SparklineScale(1.0, 10_000.0, logarithmic=True),
-    "members": SparklineScale(0.0, 1.0, shows_minimum=True),
-    # A steady pod stays at the lowest level, and 500 waiting lines reach the highest.
-    "backlog": SparklineScale(0.0, 100_000.0),
+    "p99": SparklineScale(low=1.0, high=10_000.0, logarithmic=True),
+    "members": SparklineScale(low=0.0, high=1.0, shows_minimum=True),
+    # In bytes. A steady pod stays at the lowest level, and 500 waiting lines reach the highest.
+    "backlog": SparklineScale(low=0.0, high=100_000.0),
 }
 
 
@@ -86,14 +86,15 @@ def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
     if canvas.help_entries:
         return _crop(_help_lines(canvas) + footer, canvas)
 
+    scale = _time_scale(state, canvas)
     header = _header_lines(state, canvas)
-    sparklines = _sparkline_lines(state, canvas)
+    sparklines = _sparkline_lines(state, scale, canvas)
     links = _link_lines(state, canvas)
     status = _pod_count_lines(state, canvas) + _fault_lines(state, canvas)
 
     # The nodes get the lines that are left.
     free_lines = canvas.height - len(header + sparklines + status + links + footer)
-    nodes = _node_lines(state, canvas, room=max(free_lines, NODE_LINES_MIN))
+    nodes = _node_lines(state, scale, canvas, room=max(free_lines, NODE_LINES_MIN))
     free_lines -= len(nodes)
 
     # If the frame is too high, the sections lose their last lines in this order.
@@ -105,7 +106,23 @@ def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
     return _crop(header + nodes + sparklines + status + links + footer, canvas)
 
 
+def _time_scale(state: RunState, canvas: Canvas) -> TimeScale:
+    """Return the time axis of all strips: from the first phase to the planned end of the run."""
+    if canvas.is_wide:
+        columns = canvas.width - LABEL_COLUMNS - len(" ") - FIGURE_COLUMNS
+    else:
+        columns = canvas.width - NARROW_STRIP_LABEL_COLUMNS
+
+    phases, planned_end_s = state.phase_schedule()
+    begin_s = 0.0
+    if phases:
+        _first_phase, begin_s = phases[0]
+    end_s = max(planned_end_s, state.at_s)
+    return TimeScale(begin_s, end_s, now_s=state.at_s, columns=max(columns, 1))
+
+
 def _header_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+    """Return the title, the progress and the time: in one line, or in two on a narrow canvas."""
     separator = f" {canvas.glyphs.separator} "
 
     title = str(state.experiment.get("name") or "waiting for the run")
@@ -135,32 +152,25 @@ def _describe_phase(state: RunState) -> str:
     return f"{description} of {_format_duration(planned_s)}"
 
 
-def _node_lines(state: RunState, canvas: Canvas, room: int) -> list[StyledLine]:
-    """Return the ruler and a strip for each node, in at most `room` lines.
-
-    If the nodes do not fit, those that were not Ready for longest stay, and a line counts the rest.
-    """
-    scale = _time_scale(state, canvas)
+def _node_lines(state: RunState, scale: TimeScale, canvas: Canvas, room: int) -> list[StyledLine]:
+    """Return the ruler and a strip for each node, in at most `room` lines."""
     phases, _ = state.phase_schedule()
-    ruler = phase_ruler(phases, scale, canvas.glyphs)
-    lines = [_strip_line("", [(ruler, "dim")], "", canvas)]
+    ruler = _strip_line("", [(phase_ruler(phases, scale, canvas.glyphs), "dim")], "", canvas)
 
     # The control plane comes first. Sorting by length puts worker9 before worker10.
     names = sorted(state.nodes, key=lambda name: ("control" not in name, len(name), name))
-    if len(lines) + len(names) <= room:
-        return lines + [_node_line(name, state, scale, canvas) for name in names]
+    room_for_nodes = room - 1
+    if len(names) <= room_for_nodes:
+        return [ruler, *(_node_line(name, state, scale, canvas) for name in names)]
 
-    shown_count = max(room - 2, 0)  # The ruler and the count take one line each.
-    worst = sorted(names, key=lambda name: -_total_not_ready_s(name, state))[:shown_count]
-    lines += [_node_line(name, state, scale, canvas) for name in names if name in worst]
+    # The nodes that were not Ready for longest stay, and the last line sums up the others.
+    worst_first = sorted(names, key=lambda name: _total_not_ready_s(name, state), reverse=True)
+    hidden = set(worst_first[room_for_nodes - 1 :])
+    lines = [_node_line(name, state, scale, canvas) for name in names if name not in hidden]
 
-    hidden = set(names).difference(worst)
-    not_ready_count = len(hidden.intersection(figures.not_ready_nodes(state)))
-    if shown_count:
-        summary = f"{len(hidden)} more nodes, {not_ready_count} not Ready"
-    else:
-        summary = f"{len(hidden)} nodes, {not_ready_count} not Ready"
-    return [*lines, [(summary, "dim")]]
+    not_ready = hidden.intersection(figures.not_ready_nodes(state))
+    noun = "more nodes" if lines else "nodes"
+    return [ruler, *lines, [(f"{len(hidden)} {noun}, {len(not_ready)} not Ready", "dim")]]
 
 
 def _node_line(name: str, state: RunState, scale: TimeScale, canvas: Canvas) -> StyledLine:
@@ -177,8 +187,7 @@ def _total_not_ready_s(name: str, state: RunState) -> float:
     return sum(period.end_s - period.begin_s for period in periods if period.condition != "True")
 
 
-def _sparkline_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
-    scale = _time_scale(state, canvas)
+def _sparkline_lines(state: RunState, scale: TimeScale, canvas: Canvas) -> list[StyledLine]:
     figures_by_row = {
         "p99": figures.format_consul_p99_and_steady(state),
         "members": figures.format_member_counts(state),
@@ -195,24 +204,11 @@ def _sparkline_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
 
 
 def _label_with_figure(row: str, figure: str) -> str:
-    """Return a label for the narrow layout, such as "members 44" or "p99 4.5ms"."""
+    """Return "p99 4.5ms" for "4.5 ms (steady 3 ms)", or "members 44" for "44 alive, 9 failed"."""
     words = figure.split(" ")
-    number_and_unit = words[:1] if row == "members" else words[:2]
-    return f"{row} {''.join(number_and_unit)}"
-
-
-def _time_scale(state: RunState, canvas: Canvas) -> TimeScale:
-    if canvas.is_wide:
-        columns = canvas.width - LABEL_COLUMNS - len(" ") - FIGURE_COLUMNS
-    else:
-        columns = canvas.width - NARROW_STRIP_LABEL_COLUMNS
-
-    phases, planned_end_s = state.phase_schedule()
-    begin_s = 0.0
-    if phases:
-        _first_phase, begin_s = phases[0]
-    end_s = max(planned_end_s, state.at_s)
-    return TimeScale(begin_s, end_s, now_s=state.at_s, columns=max(columns, 1))
+    if row == "members":
+        return f"{row} {words[0]}"
+    return f"{row} {''.join(words[:2])}"
 
 
 def _strip_line(label: str, strip: Sequence[StyledText], figure: str, canvas: Canvas) -> StyledLine:
@@ -230,40 +226,36 @@ def _pod_count_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
 
 
 def _fault_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
-    descriptions = [
-        (describe_active_fault(fault, state.at_s, state.clock.zero_s), "yellow")
-        for fault in state.faults.values()
-    ]
-    if not descriptions:
-        descriptions = [("none open", "")]
+    faults = state.faults.values()
+    zero_s = state.clock.zero_s
     if canvas.is_wide:
-        return _under_label("faults", LABEL_COLUMNS, descriptions)
+        texts = [(describe_active_fault(fault, state.at_s, zero_s), "yellow") for fault in faults]
+        return _under_label("faults", LABEL_COLUMNS, texts or [("none open", "")])
 
-    # In the narrow layout, the time of the heal gets a line of its own.
+    # In the narrow layout, each fault has a label, and its heal gets a line of its own.
+    label = ("fault".ljust(NARROW_STATUS_LABEL_COLUMNS), "dim")
+    indent = (" " * NARROW_STATUS_LABEL_COLUMNS, "")
     lines: list[StyledLine] = []
-    for description, style in descriptions:
-        fault, _, heal = description.partition(", ")
-        lines.append([("fault".ljust(NARROW_STATUS_LABEL_COLUMNS), "dim"), (fault, style)])
-        if heal:
-            lines.append([(" " * NARROW_STATUS_LABEL_COLUMNS, ""), (heal, style)])
-    return lines
+    for fault in faults:
+        lines.append([label, (f"{fault.name} {fault.change}", "yellow")])
+        if fault.heal_at_s is not None:
+            lines.append([indent, (_describe_heal(fault.heal_at_s, state.at_s, zero_s), "yellow")])
+    return lines or [[label, ("none open", "")]]
 
 
 def describe_active_fault(fault: OpenFault, at_s: float, zero_s: float = 0.0) -> str:
-    """Say when the run will heal a fault, and when the watchdog would do so in its place.
-
-    `at_s` is the present moment, and `zero_s` is the zero of the report's clock.
-    """
+    """Describe a fault at the moment `at_s`. The time with a sign counts from `zero_s`."""
     if fault.heal_at_s is None:
         return f"{fault.name} {fault.change}"
+    return f"{fault.name} {fault.change}, {_describe_heal(fault.heal_at_s, at_s, zero_s)}"
 
-    left_s = fault.heal_at_s - at_s
-    if left_s > 0:
-        heal = f"heals in {_format_duration(left_s)}"
-    else:
-        heal = f"heal due {_format_duration(-left_s)} ago"
-    watchdog_s = fault.heal_at_s + WATCHDOG_GRACE_S - zero_s
-    return f"{fault.name} {fault.change}, {heal} (watchdog at {watchdog_s:+.0f} s)"
+
+def _describe_heal(heal_at_s: float, at_s: float, zero_s: float) -> str:
+    """Say when the run heals a fault, and when the watchdog process would do so in its place."""
+    watchdog = f"watchdog at {heal_at_s + WATCHDOG_GRACE_S - zero_s:+.0f} s"
+    if at_s < heal_at_s:
+        return f"heals in {_format_duration(heal_at_s - at_s)} ({watchdog})"
+    return f"heal due {_format_duration(at_s - heal_at_s)} ago ({watchdog})"
 
 
 def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
@@ -286,6 +278,7 @@ def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
 
 
 def _link_cell(link: LinkStatus, state: RunState, glyphs: Glyphs) -> StyledText:
+    """Return "● 1 log flood -32s" or "○ 3 NotReady", padded to `COLUMNS_PER_LINK`."""
     name = f"{link.link} {LINKS[link.link].short}"
     if link.fired_at_s is None:
         expected_links = state.experiment.get("expected", {}).get("links", ())
@@ -338,22 +331,19 @@ def _crop(lines: Sequence[StyledLine], canvas: Canvas) -> list[StyledLine]:
 
 def _crop_line(line: StyledLine, width: int) -> StyledLine:
     """Cut a line off at `width`, and remove the spaces at its end."""
-    cropped: StyledLine = []
-    free_columns = width
-    for text, style in line:
-        visible = text[:free_columns]
-        cropped.append((visible, style))
-        free_columns -= len(visible)
+    whole_text = "".join(text for text, _ in line)
+    free_columns = len(whole_text[:width].rstrip())
 
-    while cropped:
-        last_text, style = cropped.pop()
-        if last_text.rstrip():
-            return [*cropped, (last_text.rstrip(), style)]
-    return []
+    cropped: StyledLine = []
+    for text, style in line:
+        if free_columns > 0:
+            cropped.append((text[:free_columns], style))
+        free_columns -= len(text)
+    return cropped
 
 
 def _signed_seconds(at_s: float, state: RunState) -> str:
-    """Return a moment on the report's clock, such as "-25" or "+30"."""
+    """Return the seconds since the run's key moment, such as "-25" or "+30"."""
     return f"{round(at_s - state.clock.zero_s):+}"
 
 

@@ -21,11 +21,9 @@ READ_BYTES_MAX = 64
 
 @dataclass(frozen=True, slots=True)
 class _Key:
-    """Describes a key: with `label` in the bottom line, and with `explanation` in the help."""
-
     character: str
-    label: str
-    explanation: str
+    label: str  # for the view's bottom line
+    explanation: str  # for the help
 
 
 _PAUSE = _Key("p", "pause", "pause the view, never the run")

@@ -1,10 +1,12 @@
-"""Starts and stops the *monitor*, which judges the links of a run in progress and serves its page.
+"""Starts and stops the *monitor*, a child process that follows a run and serves its live web page.
 
-A *link* is one step of the cascade, such as "nodes are lost". The monitor is a child process
-(`lab.live.monitor_child`), because computing between the probes' threads would distort the
-latencies that they measure. The terminal and the live page both show that process's judgement.
+The monitor also reports the status of the run's *links*, the steps of the cascading failure, such
+as "nodes are lost". It is a process of its own (`lab.live.monitor_child`), because computing
+between the probes' threads would distort the latencies that they measure.
 
-A command wraps all of its runs in `serve_live_page`, and each single run in `monitor_run`.
+    with serve_live_page() as address:              # once for each command
+        with monitor_run(folder, print_links):      # once for each of its runs
+            ...
 """
 
 import contextlib
@@ -56,7 +58,7 @@ def serve_live_page() -> Iterator[str | None]:
 def monitor_run(
     run: Path, on_change: LinksCallback, render: LiveRenderer | None = None
 ) -> Iterator[None]:
-    """Let a monitor follow a run while the block runs. Only `serve_live_page` gives it a page.
+    """Monitor a run while the block runs. Outside `serve_live_page`, the run gets no web page.
 
     Args:
         run: the run's folder.
@@ -70,7 +72,7 @@ def monitor_run(
     with contextlib.ExitStack() as stack:
         server = _page_server.get()
         monitor = server.claim_fresh_monitor() if server else None
-        if monitor is None:
+        if monitor is None:  # This monitor has no page, so it can end with the run.
             monitor = stack.enter_context(contextlib.closing(MonitorProcess()))
 
         with monitor.follow_run(run, on_change, render):
@@ -87,7 +89,7 @@ class MonitorProcess:
         descriptors = [listener.fileno()] if listener else []
         command = [sys.executable, "-m", "lab.live.monitor_child", *map(str, descriptors)]
         self._child = ChildProcess(command, pass_fds=descriptors)
-        self._reader: threading.Thread | None = None  # It exists once a run has been followed.
+        self._reader: threading.Thread | None = None
 
     @contextlib.contextmanager
     def follow_run(
@@ -110,11 +112,11 @@ class MonitorProcess:
 
     def close(self) -> None:
         """End the monitor. After a run, it first gets time to hand the report to its viewers."""
-        if self._reader:
+        if self._reader is None:  # It has never followed a run.
+            self._child.end(EXIT_TIMEOUT_S)
+        else:
             self._child.close_stdin_and_wait(SERVE_AFTER_RUN_S_MAX + EXIT_TIMEOUT_S)
-        self._child.end(EXIT_TIMEOUT_S)
-
-        if self._reader:
+            self._child.end(EXIT_TIMEOUT_S)
             self._reader.join(EXIT_TIMEOUT_S)
         self._child.output.close()
 
@@ -137,8 +139,8 @@ class _PageServer:
         self._has_served_a_run = False
 
     def claim_fresh_monitor(self) -> MonitorProcess | None:
-        """Replace the last run's monitor, if any. Return None if the page cannot be served now."""
-        if self._has_served_a_run:
+        """Return a monitor for the next run, or None if the port cannot be opened again."""
+        if self._has_served_a_run:  # The first run uses the monitor that `__init__` has started.
             self.close()
             with contextlib.suppress(LabError), listen(self._port) as listener:
                 self._monitor = MonitorProcess(listener)

@@ -1,11 +1,11 @@
 """Judges the links of a run and serves its live page, in the process that `monitor` starts.
 
-A *link* is one step of the cascade, and judging it means to decide whether the run shows that step.
+A *link* is a step of the cascading failure, and *judging* decides whether it has happened.
 `python -m lab.live.monitor_child [SOCKET]` serves the page on the inherited socket, if it gets one.
 The parent controls the process through standard input:
 
-1. The first line names the run's folder and its renderer: `["/runs/a", null]`. From then on, the
-   process prints all links as a line of JSON whenever one of them changes.
+1. The first line, such as `["/runs/a", null]`, names the run's folder and any function that
+   renders its page. From then on, the process prints all links as JSON whenever one changes.
 2. An empty line says that the run is over. The process judges once more, and closes its output.
 3. The end of the input makes the process exit, as soon as its viewers have the final report.
 """
@@ -91,11 +91,11 @@ class _Monitor:
 
         with self._run.lock:
             self._run.update(force=True)
-            # The parent waits for the end of the pipe. Later output goes nowhere, without an error.
+            # This closes the pipe, which the parent waits for, and still lets later writes succeed.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
     def _wait_for_viewers(self) -> None:
-        """Give the open pages time to fetch the final report."""
+        """Give the browsers that show the page time to fetch the final report."""
         deadline_s = self._clock.now_s() + SERVE_AFTER_RUN_S_MAX
         while self._page.count_viewers() and self._read_final_report():
             if self._clock.now_s() >= deadline_s:

@@ -32,7 +32,8 @@ def narrate_event(event: Event, state: RunState) -> str | None:
             outage = long_duration(state.experiment.get("workload", {}).get("backlog_s", 0))
             sentence = f"the pods write the logs of an outage of {outage}, as a time-lapse"
         case "locust" if event.get("profile") == "flood":
-            sentence = _narrate_log_burst(event)
+            verb = "starts" if event["change"] == "start" else "ends"
+            sentence = f"the synthetic log burst {verb}"
         case "node":
             sentence = _narrate_node(event["node"], state)
         case "action":
@@ -45,17 +46,16 @@ def narrate_event(event: Event, state: RunState) -> str | None:
 
 
 def _narrate_fault(event: Event, state: RunState) -> str | None:
-    # A "hit" names the pods that a fault affects. Any further change is an internal state.
     change = event["change"]
-    if change not in ("hit", "injected", "healed"):
+    if change == "hit":  # A fault such as kill-pod has acted on some pods.
+        pods = ", ".join(event.get("pods", ())) or "no pod"
+        return f"{event['fault']} hits {pods}"
+    if change not in ("injected", "healed"):
         return None
 
     name = event["fault"]
-    if change == "hit":
-        pods = ", ".join(event.get("pods", ())) or "no pod"
-        return f"{name} hits {pods}"
     if change == "healed" and name in ACTIONS and ACTIONS[name].acts_once:
-        return None  # The heal of a kill repairs nothing.
+        return None  # A fault such as a kill leaves nothing to heal.
     if name == "slow-network":
         return _narrate_slow_network(event, state)
     return FAULT_SENTENCES.get(name, {}).get(change, f"{name} is {change}")
@@ -79,25 +79,23 @@ def _narrate_slow_network(event: Event, state: RunState) -> str:
     return f"{network} is slow"
 
 
-def _narrate_log_burst(event: Event) -> str:
-    if event["change"] == "start":
-        return "the synthetic log burst starts"
-    return "the synthetic log burst ends"
-
-
 def _narrate_node(node: str, state: RunState) -> str | None:
-    # As in kubectl, a node is NotReady whether its condition is False or Unknown.
-    *earlier, is_ready = [condition == "True" for _, condition in state.nodes[node]]
-    has_changed = bool(earlier) and earlier[-1] != is_ready
-    if not has_changed:
+    """Report a node that has changed between Ready and NotReady. Its first state is no change."""
+    changes = state.nodes[node]
+    if len(changes) < 2:
         return None
 
-    if is_ready:
+    # As in kubectl, a node is NotReady whether its condition is False or Unknown.
+    was_ready, is_ready = (condition == "True" for _at_s, condition in changes[-2:])
+    if is_ready and not was_ready:
         return f"node {short_node(node)} is Ready again"
-    return f"node {short_node(node)} is NotReady"
+    if was_ready and not is_ready:
+        return f"node {short_node(node)} is NotReady"
+    return None
 
 
 def _narrate_recovery(event: Event) -> str:
+    """Return "the platform has recovered", or a sentence such as "the run is ended early"."""
     if event["state"] in ("recovered", "relapsed"):
         return f"the platform has {event['state']}"
     return f"the run is {event['state']}"

@@ -1,8 +1,11 @@
 """Reports a run line by line, for output that cannot be redrawn, such as a pipe or a CI log.
 
-Each event that matters gets a sentence, and a status line appears at intervals. `--verbose` prints
-every phase and every state of a fault instead, and a fuller status line more often. The command's
-log always has those states.
+Each event that matters gets a sentence, such as "Kafka is frozen", and a status line appears at
+intervals. After the steady phase, each line begins with its time relative to the run's key moment,
+usually the return of Kafka.
+
+`--verbose` prints every phase and every state of a fault instead, and a fuller status line more
+often. The command's log file always has those states.
 """
 
 import threading
@@ -24,10 +27,7 @@ VERBOSE_STATUS_INTERVAL_S = 10.0
 
 
 class PlainLineOutput:
-    """Prints the lines of one run. After the steady phase, each line begins with its time.
-
-    Events and links arrive on different threads, so a lock keeps a wrapped line together.
-    """
+    """Prints the lines of one run. `observe` and `update_links` may run in different threads."""
 
     def __init__(self, tracker: RunTracker, console: Console) -> None:
         self._tracker = tracker
@@ -45,7 +45,11 @@ class PlainLineOutput:
         state = self._tracker.state
 
         if event.kind == "phase" and not self._shows_times:
-            self._observe_early_phase(event.at_s, state)
+            self._next_status_s = event.at_s + self._status_interval_s
+            if figures.is_past_steady_phase(state):
+                # The note says from which moment the times count.
+                self._print(event.at_s, f"The experiment begins. {state.clock.note}")
+                self._shows_times = True
 
         if verbose_line and self._verbose:
             self._print(event.at_s, verbose_line)
@@ -60,7 +64,7 @@ class PlainLineOutput:
             self._print_status(event.at_s)
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
-        """Print each *link*, a step of the cascade, once when the run has shown it.
+        """Print each *link*, a step of the cascading failure, once it has happened (*fired*).
 
         The line has an earlier time than its neighbours, because confirming a link takes seconds.
         """
@@ -75,13 +79,6 @@ class PlainLineOutput:
             if number not in self._printed_links:
                 self._printed_links.add(number)
                 self._print(fired_at_s, f"link {number} fired: {title}")
-
-    def _observe_early_phase(self, at_s: float, state: RunState) -> None:
-        """Put off the next status line, and start to show times if the steady phase is over."""
-        self._next_status_s = at_s + self._status_interval_s
-        if figures.is_past_steady_phase(state):
-            self._print(at_s, f"The experiment begins. {state.clock.note}")
-            self._shows_times = True
 
     def _print_status(self, at_s: float) -> None:
         self._next_status_s = at_s + self._status_interval_s
@@ -104,7 +101,7 @@ class PlainLineOutput:
         log.info("%s", line)
 
         parts = [line] if self._verbose else wrap(line, hanging_indent)
-        with self._print_lock:
+        with self._print_lock:  # The parts of a wrapped line stay together.
             for part in parts:
                 self._console.print(part, markup=False, highlight=False, soft_wrap=True)
 
@@ -121,6 +118,7 @@ def _format_brief_status(state: RunState) -> str:
 
 
 def _format_full_status(state: RunState) -> str:
+    """Return a line such as "phase: outage, 15 s of 40 s | nodes: 6 of 6 Ready | pods: ..."."""
     phase = f"phase: {state.phase}, {state.phase_elapsed_s:.0f} s"
     planned_s = state.planned_s(state.phase)
     if planned_s is not None:

@@ -8,9 +8,9 @@ The picture of a run has three kinds of strip, which share one `TimeScale`:
 """
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby
+from itertools import groupby, pairwise
 
 from lab.core.formatting import phase_label
 
@@ -19,13 +19,8 @@ StyledText = tuple[str, str]
 ReadyChanges = Sequence[tuple[float, str]]
 """The changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
 
-# A time span does not include its end. Moving the end back by a tiny amount, in seconds or in
-# columns, keeps the span out of a column that begins exactly there.
-_END_MARGIN_S = 1e-6
-_END_MARGIN_COLUMNS = 1e-6
-
-_DURATION_S_MIN = 1e-6
-"""A scale counts as at least this long, so that an empty one causes no division by zero."""
+_EPSILON = 1e-6
+"""Moving the end of a time span back by this much keeps it out of the column that begins there."""
 
 _BLANK: StyledText = (" ", "")
 
@@ -38,7 +33,7 @@ class Glyphs:
         levels: the heights of a sparkline, lowest first.
         ready, not_ready, unknown: a node whose Ready condition is True, False or Unknown.
         future: time that is still to come.
-        fired, quiet: a step of the cascade that the run has shown, and one that it has not.
+        fired, quiet: a step of the cascading failure that has happened, and one that has not.
         phase_start: marks a phase on the ruler.
         separator: stands between the parts of the header.
     """
@@ -69,7 +64,7 @@ class TimeScale:
 
     @property
     def duration_s(self) -> float:
-        return max(self.end_s - self.begin_s, _DURATION_S_MIN)
+        return max(self.end_s - self.begin_s, _EPSILON)  # It is used as a divisor.
 
     def column_at(self, at_s: float) -> int:
         """Return the column of a moment. A moment outside the scale gets the nearest column."""
@@ -78,7 +73,7 @@ class TimeScale:
 
     def columns_between(self, begin_s: float, end_s: float) -> range:
         """Return the columns that a time span touches. Even an empty span gets one."""
-        last_moment_s = max(end_s - _END_MARGIN_S, begin_s)
+        last_moment_s = max(end_s - _EPSILON, begin_s)
         return range(self.column_at(begin_s), self.column_at(last_moment_s) + 1)
 
 
@@ -99,7 +94,7 @@ class SparklineScale:
     shows_minimum: bool = False
 
     def position(self, value: float) -> float:
-        """Return a number that is proportional to the value's height, apart from an offset."""
+        """Return where a value lies on the axis: the value itself, or its logarithm."""
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
@@ -118,11 +113,10 @@ class ReadyPeriod:
 
 
 def ready_periods(changes: ReadyChanges, now_s: float) -> list[ReadyPeriod]:
-    """Return the periods between a node's changes, up to `now_s`."""
-    ends_s = [at_s for at_s, _ in changes[1:]] + [now_s]
+    """Return the periods between a node's changes. The last one lasts until `now_s`."""
     return [
         ReadyPeriod(begin_s, end_s, condition)
-        for (begin_s, condition), end_s in zip(changes, ends_s, strict=False)
+        for (begin_s, condition), (end_s, _) in pairwise([*changes, (now_s, "")])
     ]
 
 
@@ -163,42 +157,37 @@ def sparkline(
     vertical: SparklineScale,
 ) -> list[StyledText]:
     """Draw a series of numbers. A column without samples stays blank."""
-    values = _column_values(values_by_second, scale, use_minimum=vertical.shows_minimum)
-    present_values = [value for value in values if value is not None]
+    values = _column_values(values_by_second, scale, min if vertical.shows_minimum else max)
     bottom = vertical.position(vertical.low)
-    top = vertical.position(max([vertical.high, *present_values]))
+    top = vertical.position(max([vertical.high, *values.values()]))
 
     level_count = len(glyphs.levels)
     cells = [_BLANK] * scale.columns
-    for column, value in enumerate(values):
-        if value is not None:
-            share = (vertical.position(value) - bottom) / (top - bottom)
-            level = _clamp(int(share * level_count), level_count - 1)
-            cells[column] = (glyphs.levels[level], "cyan")
+    for column, value in values.items():
+        share = (vertical.position(value) - bottom) / (top - bottom)
+        level = _clamp(int(share * level_count), level_count - 1)
+        cells[column] = (glyphs.levels[level], "cyan")
 
     return merge_same_style(_with_future_marked(cells, scale, glyphs))
 
 
 def _column_values(
-    values_by_second: Mapping[int, float], scale: TimeScale, *, use_minimum: bool
-) -> list[float | None]:
-    """Return the highest or the lowest value within each column, or None where there is none."""
-    values: list[float | None] = [None] * scale.columns
+    values_by_second: Mapping[int, float], scale: TimeScale, worst: Callable[[float, float], float]
+) -> dict[int, float]:
+    """Return the worst value within each column that has any. `worst` is `min` or `max`.
+
+    With 10 s in each column, `{0: 3, 5: 8, 20: 1}` and `max` give `{0: 8, 2: 1}`. In a short run,
+    one second can also cover several columns.
+    """
     columns_per_s = scale.columns / scale.duration_s
-    last_column = scale.columns - 1
+    values: dict[int, float] = {}
 
-    # The loop avoids method calls, because it covers the whole run three times for each redraw.
+    # The loop avoids the scale's methods, because it covers the whole run for each redraw.
     for second, value in values_by_second.items():
-        # These are the edges of the second, in columns. In a short run, it covers several.
         left = (second - scale.begin_s) * columns_per_s
-        right = left + columns_per_s - _END_MARGIN_COLUMNS
-        first = max(int(left), 0)
-        last = min(int(right), last_column)
-
-        for column in range(first, last + 1):
-            extreme = values[column]
-            if extreme is None or (value < extreme if use_minimum else value > extreme):
-                values[column] = value
+        right = left + columns_per_s - _EPSILON
+        for column in range(max(int(left), 0), min(int(right) + 1, scale.columns)):
+            values[column] = worst(values.get(column, value), value)
     return values
 
 

@@ -1,9 +1,9 @@
 """Shows a run while it lasts, for both `lab run` and `lab watch`.
 
-An *output* receives the run's events and the status of its *links*, the steps of the cascade. On a
-terminal, `TerminalOutput` redraws the picture that `frame` lays out. Anywhere else,
-`PlainLineOutput` prints line by line.
-`lab run` wraps its output in a `LiveView`, which keeps errors of the display away from the run.
+An *output* receives the run's events and the status of its *links*, the steps of the cascading
+failure. On a terminal, `TerminalOutput` redraws a picture of the run. In a pipe or a CI log,
+`PlainLineOutput` prints line by line. `lab run` wraps its output in a `LiveView`, so that an error
+of the display cannot end the run.
 """
 
 import contextlib
@@ -40,14 +40,13 @@ class TerminalOutput:
         self._tracker = tracker
         self._console = console
         self._keys = keys
-        # The time of the newest event on the run's clock, and on the console's. They are one value,
-        # so that Rich's thread never reads the times of two different events.
-        self._newest_event_times_s = (0.0, console.get_time())
+        # Adding this to the console's clock gives the time of the run, also between its events.
+        self._clock_offset_s = -console.get_time()
         self._paused_state: RunState | None = None
 
     def observe(self, event: Event) -> None:
         self._tracker.observe(event)
-        self._newest_event_times_s = (event.at_s, self._console.get_time())
+        self._clock_offset_s = event.at_s - self._console.get_time()
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         self._tracker.update_links(links)
@@ -55,30 +54,32 @@ class TerminalOutput:
     def __rich__(self) -> RenderableType:
         """Draw the picture. This never raises, because Rich also calls it when the run prints."""
         try:
-            state = self._take_snapshot()
+            state = self._state_to_draw()
             keys = self._keys
             return render_state(state, self._console, keys.bottom_line(), keys.help_entries())
         except Exception as error:  # noqa: BLE001  # An error must not reach the run.
             cause = f"{type(error).__name__}: {error}"
             return Text(f"error: the live view cannot be drawn ({cause}); the run continues")
 
-    def _take_snapshot(self) -> RunState:
-        """Return the present state. The first snapshot of a pause is kept until the pause ends."""
-        state = self._paused_state if self._keys.paused else None
-        if state is None:
-            # The time on display keeps running between events.
-            event_at_s, received_s = self._newest_event_times_s
-            state = self._tracker.snapshot(event_at_s + self._console.get_time() - received_s)
+    def _state_to_draw(self) -> RunState:
+        """Return the run's present state, or the state from when the user paused the view."""
+        if not self._keys.paused:
+            self._paused_state = None
+            return self._present_state()
 
-        self._paused_state = state if self._keys.paused else None
+        state = self._paused_state or self._present_state()
+        self._paused_state = state
         return state
+
+    def _present_state(self) -> RunState:
+        return self._tracker.snapshot(self._console.get_time() + self._clock_offset_s)
 
 
 Output = TerminalOutput | PlainLineOutput
 
 
 class LiveView:
-    """Passes the events of this process's run to an output, and gets the links from a monitor.
+    """Passes a run's events to an output, together with the links that a child process finds.
 
     If the output raises an exception, the view reports that once and shows nothing more, so that
     the run can go on and heal its faults.
@@ -102,7 +103,7 @@ class LiveView:
         self._show_safely(lambda: self._output.update_links(links))
 
     def opened(self, folder: Path) -> None:
-        """Start judging the links of the run in `folder`. Without a monitor, no links are shown."""
+        """Start that child process for the run in `folder`. If it fails, no links are shown."""
         with contextlib.suppress(Unavailable):
             self._monitoring.enter_context(monitor_run(folder, self.update_links))
 

@@ -1,7 +1,8 @@
 """Shows a run for `lab watch`: while it is in progress, as a replay, or at one moment.
 
 The run belongs to another process, or has ended, so this module only reads its history. The
-checkers judge from the events so far which *links*, the steps of the cascade, the run has shown.
+view includes the *links*, the steps of the cascading failure. *Judging* them means to check the
+events so far for each step.
 """
 
 import threading
@@ -27,38 +28,6 @@ JUDGING_CPU_SHARE = 0.01
 """Judging a run in progress gets little of one core, because the machine is being measured."""
 REPLAY_JUDGING_CPU_SHARE = 0.05
 """Judging a replay gets more, so that links appear near their time even at 20 times the speed."""
-
-
-class _EventForwarder:
-    """Passes events to an output, and judges the links as often as its share of a core allows."""
-
-    def __init__(self, output: Output, clock: Clock, cpu_share: float) -> None:
-        self._output = output
-        self._clock = clock
-        self._cpu_share = cpu_share
-        self._events: list[Event] = []
-        self._has_unjudged_events = False
-        self._next_judging_s = clock.now_s()
-
-    def forward(self, new_events: Sequence[Event]) -> None:
-        """Show the new events. Judge the links if that is due, or if the run has ended."""
-        for event in new_events:
-            self._output.observe(event)
-        self._events += new_events
-        if new_events:
-            self._has_unjudged_events = True
-
-        now_s = self._clock.now_s()
-        is_due = now_s >= self._next_judging_s or any(event.kind == "end" for event in new_events)
-        if not (self._has_unjudged_events and is_due):
-            return
-
-        self._output.update_links(judge_links(self._events))
-        self._has_unjudged_events = False
-
-        # With a share of 1 %, a judgement that took 0.1 s is repeated after 10 s.
-        judging_took_s = self._clock.now_s() - now_s
-        self._next_judging_s = now_s + judging_took_s / self._cpu_share
 
 
 def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bool]) -> str:
@@ -139,3 +108,35 @@ def judge_links(events: list[Event]) -> list[LinkStatus]:
     history = History(events)
     results = check_all_links(history, RunTimes.from_history(history))
     return [LinkStatus.of(result) for result in results]
+
+
+class _EventForwarder:
+    """Passes events to an output, and judges the links as often as its share of a core allows."""
+
+    def __init__(self, output: Output, clock: Clock, cpu_share: float) -> None:
+        self._output = output
+        self._clock = clock
+        self._cpu_share = cpu_share
+        self._events: list[Event] = []
+        self._judged_events = 0
+        self._next_judging_s = clock.now_s()
+
+    def forward(self, new_events: Sequence[Event]) -> None:
+        """Show the new events. Judge the links if that is due, or if the run has ended."""
+        for event in new_events:
+            self._output.observe(event)
+        self._events += new_events
+
+        is_due = self._clock.now_s() >= self._next_judging_s
+        has_run_ended = any(event.kind == "end" for event in new_events)
+        if len(self._events) > self._judged_events and (is_due or has_run_ended):
+            self._judge()
+
+    def _judge(self) -> None:
+        started_s = self._clock.now_s()
+        self._output.update_links(judge_links(self._events))
+        self._judged_events = len(self._events)
+
+        # With a share of 1 %, a judgement that took 0.1 s is repeated after 10 s.
+        took_s = self._clock.now_s() - started_s
+        self._next_judging_s = started_s + took_s / self._cpu_share
