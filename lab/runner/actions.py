@@ -1,19 +1,19 @@
-"""Carries out an operator's *actions*, such as shedding load or stopping the shippers.
+"""Carries out an operator's *actions*, such as shedding load or stopping the log shippers.
 
-An action is treated like a fault: before it starts, it is in the *ledger*, the file of what must be
-undone, and the node agent has its undo commands. The history records each of its states:
+Before an action starts, its undo is stored in the *ledger* (a file) and at the agent on the nodes,
+so that it is undone even if the run dies. The run's history records each of its states:
 
     started -> witnessed (its effect was seen) -> released (its undo has begun) -> ended
 
-Shed load is *readmitted* in steps between the last two. Nothing here waits for an effect, so that
-the timeline and other actions go on. `lab.runner.response` decides when an action starts.
+No method waits for an effect. Instead, the run calls `advance` regularly, which does what is due.
+`lab.runner.response` decides when an action starts.
 """
 
 from copy import copy
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import Any
 
-from lab.core.errors import Aborted, LabError, Refused
+from lab.core.errors import LabError, Refused
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.faults.operator_action import (
     TIMING_FIELDS,
@@ -23,7 +23,7 @@ from lab.faults.operator_action import (
     Targets,
 )
 from lab.history.recorder import Recorder
-from lab.runner.heal import HealFailure, close_ledger_entry, heal_and_close_entry, not_healed_error
+from lab.runner import heal
 from lab.runner.watchdog_client import Watchdog
 
 CHECK_INTERVAL_S = 2.0
@@ -38,11 +38,12 @@ class StartedAction:
     """Tracks an action from its start until it is undone. Times are seconds on the run clock.
 
     Args:
-        number: counts the run's actions from 1, and ties the events of this one together.
+        number: identifies the action in the history. The run's first action has the number 1.
         baseline: the state that the undo restores.
         release_at_s: when the undo begins, or None if the action lasts until the end of the run.
         last_event: is recorded as the cause of the action's next event.
-        problem: the error of the latest failed attempt, or "" if none has failed.
+        readmitted_steps: how many steps of shed load have been let back in.
+        problem: the error of the latest failed attempt, if any.
     """
 
     action: OperatorAction
@@ -61,27 +62,22 @@ class StartedAction:
     problem: str = ""
 
 
+@dataclass(eq=False)
 class ActionRunner:
     """Carries out the actions of one run. Only the run's own thread may use this class.
 
     Args:
-        run: the name of the run.
         targets: the cluster and the clients that the actions change.
-
-    Attributes:
         in_place: the actions that are started and not yet undone, by name.
     """
 
-    def __init__(
-        self, run: str, targets: Targets, ledger: Ledger, recorder: Recorder, watchdog: Watchdog
-    ) -> None:
-        self.in_place: dict[str, StartedAction] = {}
-        self._run_name = run
-        self._targets = targets
-        self._ledger = ledger
-        self._recorder = recorder
-        self._watchdog = watchdog
-        self._last_number = 0
+    run_name: str
+    targets: Targets
+    ledger: Ledger
+    recorder: Recorder
+    watchdog: Watchdog
+    in_place: dict[str, StartedAction] = field(default_factory=dict)
+    _last_number: int = 0
 
     def start(self, action: OperatorAction, step: int | None, undo_by_s: float) -> StartedAction:
         """Store the action's undo, and apply the action. If applying fails, `advance` retries it.
@@ -100,17 +96,18 @@ class ActionRunner:
         if name in self.in_place:
             raise Refused(f"start {name}", "it is already in place", f"lab act {name} --release")
 
-        self._watchdog.ensure_ready()
-        baseline = action.read_baseline(self._targets)
+        self.watchdog.ensure_ready()
+        baseline = action.read_baseline(self.targets)
         self._last_number += 1
         number = self._last_number
 
         record = {"settings": action.model_dump(mode="json"), "baseline": baseline}
-        entry = LedgerEntry(f"{self._run_name}/action-{number}", name, record, undo_by_s)
-        self._open_in_ledger(entry)
+        entry = LedgerEntry(f"{self.run_name}/action-{number}", name, record, undo_by_s)
+        heal.open_ledger_entry(self.ledger, entry, name, on_failure="the action was not started")
+        self.watchdog.ledger_changed()
         self._register_undo(entry, action, baseline)
 
-        now_s = self._recorder.now_s()
+        now_s = self.recorder.now_s()
         release_at_s = None if action.for_s is None else now_s + action.for_s
         started = StartedAction(action, number, baseline, entry, now_s, release_at_s)
         self.in_place[name] = started
@@ -120,10 +117,27 @@ class ActionRunner:
         self._apply_and_check(started)
         return started
 
+    def _register_undo(
+        self, entry: LedgerEntry, action: OperatorAction, baseline: Baseline
+    ) -> None:
+        """Store the undo's commands at the agent. A dry run on a recording copy collects them."""
+        cluster = self.targets.cluster
+        commands: list[dict[str, Any]] = []
+        recording_cluster = copy(cluster)
+        recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+
+        try:
+            action.undo(replace(self.targets, cluster=recording_cluster, queries=None), baseline)
+            undo_after_s = entry.heal_by_s - cluster.clock.now_s()
+            cluster.nodes.register_undo(entry.id, commands, undo_after_s)
+        except LabError:
+            heal.close_ledger_entry(self.ledger, entry)  # Nothing has changed yet.
+            raise
+
     def record_failure(self, action: OperatorAction, step: int, error: LabError) -> None:
         """Record that a step of the runbook could not be started."""
         self._last_number += 1
-        self._recorder.record(
+        self.recorder.record(
             "action",
             sync=True,
             action=action.action,
@@ -134,67 +148,23 @@ class ActionRunner:
         )
 
     def release(self, name: str) -> None:
-        """Make the next `advance` begin to undo an action.
-
-        Raises:
-            Refused: the action is not in place, or is already being released.
-        """
+        """Make the next `advance` begin to undo an action, or raise `Refused`."""
         started = self.in_place.get(name)
         if started is None:
             raise Refused(f"release {name}", "it is not in place", "lab act")
         if started.is_released:
             raise Refused(f"release {name}", "it is already being released", "lab act")
 
-        started.release_at_s = self._recorder.now_s()
+        started.release_at_s = self.recorder.now_s()
 
     def advance(self) -> None:
-        """Check, reapply or release each action that is in place, if that is due.
-
-        Raises:
-            NotHealed: an action could not be undone.
-        """
+        """Check, reapply or release each action as it is due. A failed undo raises `NotHealed`."""
         for started in list(self.in_place.values()):
-            now_s = self._recorder.now_s()
+            now_s = self.recorder.now_s()
             if started.release_at_s is not None and now_s >= started.release_at_s:
                 self._advance_release(started, elapsed_s=now_s - started.release_at_s)
             elif now_s >= started.next_check_s:
                 self._apply_and_check(started)
-
-    def undo_all(self) -> list[HealFailure]:
-        """Undo every action that is in place, newest first, and return the failures."""
-        failures = []
-        for started in reversed(list(self.in_place.values())):
-            failure = self._undo(started)
-            if failure:
-                failures.append(failure)
-        return failures
-
-    def _open_in_ledger(self, entry: LedgerEntry) -> None:
-        try:
-            self._ledger.open(entry)
-        except OSError as error:
-            reason = error.strerror or error
-            cause = f"{reason}; the action was not started"
-            what = f"write the ledger before {entry.fault}"
-            raise Aborted(what, cause, "free disk space") from error
-        self._watchdog.ledger_changed()
-
-    def _register_undo(
-        self, entry: LedgerEntry, action: OperatorAction, baseline: Baseline
-    ) -> None:
-        """Run the undo on a copy of the cluster that only records, and store it at the agent."""
-        cluster = self._targets.cluster
-        commands: list[dict[str, Any]] = []
-        recording_cluster = copy(cluster)
-        recording_cluster.nodes = cluster.nodes.recording_copy(commands)
-
-        try:
-            action.undo(replace(self._targets, cluster=recording_cluster, queries=None), baseline)
-            undo_after_s = entry.heal_by_s - cluster.clock.now_s()
-            cluster.nodes.register_undo(entry.id, commands, undo_after_s)
-        except LabError:
-            close_ledger_entry(self._ledger, entry)  # Nothing has changed yet.
-            raise
 
     def _apply_and_check(self, started: StartedAction) -> None:
         """Apply the action if it needs that, check for its effect, and schedule the next check."""
@@ -202,10 +172,10 @@ class ActionRunner:
         evidence = None
         try:
             if not started.is_applied or action.is_reapplied:
-                action.apply(self._targets, started.baseline)
+                action.apply(self.targets, started.baseline)
                 started.is_applied = True
             if not started.is_witnessed:
-                evidence = action.prove_effect(self._targets, started.baseline)
+                evidence = action.prove_effect(self.targets, started.baseline)
         except (LabError, ValueError) as error:  # A busy Docker daemon can lose a program's output.
             self._record_problem(started, error)
 
@@ -214,7 +184,7 @@ class ActionRunner:
             self._record(started, "witnessed", evidence=evidence)
 
         interval_s = REAPPLY_INTERVAL_S if started.is_witnessed else CHECK_INTERVAL_S
-        started.next_check_s = self._recorder.now_s() + interval_s
+        started.next_check_s = self.recorder.now_s() + interval_s
 
     def _advance_release(self, started: StartedAction, elapsed_s: float) -> None:
         """Do the part of a release that is due `elapsed_s` after its beginning."""
@@ -224,7 +194,8 @@ class ActionRunner:
             started.is_released = True
             self._record(started, "released")
 
-        # Shed load returns in steps. The last of them is the undo itself.
+        # Shed load returns in steps, and the last step is the undo itself. With 3 steps that are
+        # 10 s apart, a third of the load returns at once, another after 10 s, the rest after 20 s.
         action = started.action
         if isinstance(action, LoadShedding) and elapsed_s < (action.steps - 1) * action.step_s:
             self._readmit_load(started, action, elapsed_s)
@@ -232,7 +203,7 @@ class ActionRunner:
 
         failure = self._undo(started)
         if failure:
-            raise not_healed_error([failure])
+            raise heal.not_healed_error([failure])
 
     def _readmit_load(self, started: StartedAction, action: LoadShedding, elapsed_s: float) -> None:
         due_steps = 1 + int(elapsed_s / action.step_s)  # The first step is due at once.
@@ -241,22 +212,32 @@ class ActionRunner:
 
         share = due_steps / action.steps
         try:
-            action.readmit(self._targets, started.baseline, share)
+            action.readmit(self.targets, started.baseline, share)
         except LabError as error:
             self._record_problem(started, error)
         else:
             started.readmitted_steps = due_steps
             self._record(started, "readmitted", share=round(share, 3))
 
-    def _undo(self, started: StartedAction) -> HealFailure | None:
-        targets = self._targets
-        problem = heal_and_close_entry(started.entry, self._ledger, targets.cluster, targets)
-        self._watchdog.ledger_changed()
-        if problem is not None:
-            return HealFailure(started.entry, problem)
+    def undo_all(self) -> list[heal.HealFailure]:
+        """Undo every action that is in place, newest first, and return the failures."""
+        failures = []
+        for started in reversed(list(self.in_place.values())):
+            failure = self._undo(started)
+            if failure:
+                failures.append(failure)
+        return failures
+
+    def _undo(self, started: StartedAction) -> heal.HealFailure | None:
+        failure = heal.heal_entry(started.entry, self.targets.cluster, self.targets)
+        if failure is None:
+            failure = heal.close_ledger_entry(self.ledger, started.entry)
+        self.watchdog.ledger_changed()
+        if failure:
+            return failure
 
         del self.in_place[started.action.action]
-        started.ended_at_s = self._recorder.now_s()
+        started.ended_at_s = self.recorder.now_s()
         self._record(started, "ended")
         return None
 
@@ -273,7 +254,7 @@ class ActionRunner:
         fields = {"action": name, "change": change, "number": started.number, **details}
         cause = started.last_event
         try:
-            started.last_event = self._recorder.record("action", cause=cause, sync=True, **fields)
+            started.last_event = self.recorder.record("action", cause=cause, sync=True, **fields)
         except LabError:
             # A history that cannot be written must not stop the undoing.
             if change != "ended":

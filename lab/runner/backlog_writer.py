@@ -17,7 +17,7 @@ from lab.sizing.node_sizing import NodeSizing
 
 @dataclass(slots=True)
 class BacklogWriter:
-    """Writes the backlog of one run. `sizing` sets the nodes' *caps* (CPU quotas), if any."""
+    """Writes the backlog of one run. `sizing` controls the nodes' CPU limits, if they have any."""
 
     plan: TimeLapse
     cluster: Cluster
@@ -47,7 +47,7 @@ class BacklogWriter:
         self.recorder.record("backlog", state=state, **fields)
 
     def _start_writing(self, until_s: float) -> None:
-        # With the caps on, a shipper with a disk queue would starve the nodes before Kafka returns.
+        # With limited CPU, a shipper with a disk queue would starve the nodes before Kafka returns.
         if self.sizing:
             self.sizing.lift()
 

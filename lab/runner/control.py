@@ -2,7 +2,11 @@
 
 The commands travel as files in a folder that only this user can open. `lab act` or the server of
 the live page writes `NAME.request`. The runner claims that file by renaming it to `NAME.claimed`,
-and writes `NAME.reply`, such as `{"message": "scale-app has started."}`.
+and writes `NAME.reply`:
+
+    request   {"verb": "start", "action": "scale-app", "settings": {"for_s": "60"}}
+    reply     {"message": "scale-app has started."}
+    or        {"refused": [WHAT, WHY, ADVICE]}, or the same with "failed"
 """
 
 import contextlib
@@ -22,7 +26,7 @@ from lab.core.polling import poll
 from lab.runner.lock import active_run_folder
 
 CONTROL_FOLDER_NAME = "control"
-"""The folder has this name in the lab's state folder, and exists only during a held run."""
+"""This subfolder of the lab's state folder exists only during a held run."""
 
 PAGE_ADDRESS_FILE = "page-address"
 """The live page's server stores its address here, with the secret that unlocks the buttons."""
@@ -38,10 +42,7 @@ _READY_FILE = "ready"
 
 @dataclass(frozen=True, slots=True)
 class OperatorCommand:
-    """Asks the runner to start or release an action, or to end the run.
-
-    `settings` has the action's values as text, such as `{"for_s": "60"}`.
-    """
+    """Asks the runner to start or release an action, or to end the run."""
 
     verb: Literal["start", "release", "end"]
     action: str = ""
@@ -55,11 +56,7 @@ class ControlServer:
         self._folder = state / CONTROL_FOLDER_NAME
 
     def reset(self, *, is_held: bool) -> None:
-        """Remove the folder that a killed run has left, and create an empty one for a held run.
-
-        Raises:
-            Aborted: the folder cannot be created.
-        """
+        """Remove the folder that a killed run has left, and create an empty one for a held run."""
         self.remove()
         if not is_held:
             return
@@ -103,27 +100,6 @@ def _execute_for_reply(
         return {"refused": [error.tried, error.cause, error.next_step]}
     except LabError as error:
         return {"failed": [error.tried, error.cause, error.next_step]}
-
-
-def find_held_run(state: Path) -> Path:
-    """Return the folder of the run that takes commands.
-
-    Raises:
-        Refused: there is no such run, or it belongs to another user.
-    """
-    run_folder = active_run_folder(state / LOCK.name)
-    if run_folder is None:
-        raise Refused("act in a run", "no run is active", "lab run rehearsal --hold")
-
-    control_folder = state / CONTROL_FOLDER_NAME
-    if not control_folder.is_dir():
-        raise Refused("act in a run", "the active run is not held", "lab run rehearsal --hold")
-
-    try:
-        next(control_folder.iterdir(), None)  # Only the folder's owner may list it.
-    except PermissionError as error:
-        raise Refused("act in the run", "another user started it", "act as that user") from error
-    return run_folder
 
 
 def send_command(command: OperatorCommand, state: Path, clock: Clock) -> str:
@@ -170,3 +146,20 @@ def _await_reply(reply_file: Path, clock: Clock) -> Any:
 
     poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S)
     return json.loads(reply_file.read_text(encoding="utf-8"))
+
+
+def find_held_run(state: Path) -> Path:
+    """Return the folder of this user's held run, or raise `Refused` if there is none."""
+    run_folder = active_run_folder(state / LOCK.name)
+    if run_folder is None:
+        raise Refused("act in a run", "no run is active", "lab run rehearsal --hold")
+
+    control_folder = state / CONTROL_FOLDER_NAME
+    if not control_folder.is_dir():
+        raise Refused("act in a run", "the active run is not held", "lab run rehearsal --hold")
+
+    try:
+        next(control_folder.iterdir(), None)  # Only the folder's owner may list it.
+    except PermissionError as error:
+        raise Refused("act in the run", "another user started it", "act as that user") from error
+    return run_folder

@@ -2,50 +2,43 @@
 
 A run on kind may *limit* the nodes with CPU quotas, weights and pinning to cores, and may give the
 lab *priority* over other work on the machine. Both are treated like faults: they are first written
-to the *ledger*, a file from which any process can undo them. `lab.sizing` sets the limits.
+to the *ledger*, a file from which any process can undo them. If that write fails, the functions
+raise a `LabError`, and nothing may be set. `lab.sizing` sets the limits.
 """
 
 from typing import Any
 
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.experiments.experiment import Experiment
 from lab.platform import priority
 from lab.platform.cluster import ManagedCluster
-from lab.runner.heal import CPU_LIMITS, heal_and_close
+from lab.runner.heal import CPU_LIMITS, heal_and_close, open_ledger_entry
 from lab.runner.timeline import timeline_end_s
 
 MARGIN_S = 3600.0
-"""A run that is alive keeps its limits this much longer than its phases. That covers the sizing,
-the healing and the count of log lines."""
+"""The limits expire this long after the planned end of a run. The margin covers the search for the
+right limits, the healing, and the final count of log lines."""
 
 
 def store_undo(cluster: ManagedCluster, experiment: Experiment) -> None:
-    """Store the undo of the limits in the ledger and at the node agent, before any limit is set.
-
-    Raises:
-        LabError: the undo is not on disk, so no limit may be set.
-    """
+    """Store the undo of the limits in the ledger and at the node agent, before any limit is set."""
     phases_s = 3 * experiment.steady_s + timeline_end_s(experiment)
-    # The count of log lines waits up to twice `late_lines_s`.
+    # The final count waits up to twice `late_lines_s` for log lines that are still on their way.
     late_lines_s_max = 2 * experiment.workload.late_lines_s
     undo_after_s = phases_s + late_lines_s_max + MARGIN_S
     _open_in_ledger(cluster, CPU_LIMITS, undo_after_s)
 
+    # The copy only collects the commands of the reset. The node agent runs them if the lab dies.
     commands: list[dict[str, Any]] = []
     cluster.reset_cgroups(cluster.nodes.recording_copy(commands))
     cluster.nodes.register_undo(CPU_LIMITS, commands, undo_after_s)
 
 
 def raise_priority(cluster: ManagedCluster, *, is_capped: bool = False) -> priority.Priority:
-    """Give the lab priority until `remove`, if it needs that. Return the priority that it has.
-
-    Raises:
-        LabError: the undo is not on disk, so nothing was changed.
-    """
+    """Give the lab priority until `remove`, if it needs that. Return the priority that it has."""
     if not priority.is_needed(cluster, is_capped=is_capped):
         return priority.Priority(cluster.nodes.priority_weight(), includes_runner=False)
 
@@ -66,12 +59,6 @@ def remove(cluster: Cluster, ledger: Ledger) -> None:
 
 def _open_in_ledger(cluster: ManagedCluster, name: str, undo_after_s: float) -> None:
     ledger = Ledger(cluster.state / FAULT_LEDGER_FILE.name)
-    entry = LedgerEntry(
-        id=name, fault=name, record={}, heal_by_s=cluster.clock.now_s() + undo_after_s
-    )
-    try:
-        ledger.open(entry)
-    except OSError as error:
-        reason = error.strerror or error
-        cause = f"{reason}; nothing was set"
-        raise Aborted(f"write the ledger before {name}", cause, "free disk space") from error
+    heal_by_s = cluster.clock.now_s() + undo_after_s
+    entry = LedgerEntry(id=name, fault=name, record={}, heal_by_s=heal_by_s)
+    open_ledger_entry(ledger, entry, name, on_failure="nothing was set")

@@ -27,28 +27,33 @@ INPUTS_FILE = "inputs.json"
 
 @contextlib.contextmanager
 def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterator[Path]:
-    """Reserve the folder that `choose_folder` returns, by creating it.
-
-    At the end of the block, a folder that is new and still empty is removed again.
-
-    Raises:
-        Refused: the folder is not empty, cannot be created, or has too little space.
-    """
-    while True:
+    """Create the folder that `choose_folder` returns, and remove it again if it stays empty."""
+    if out is None:
+        folder = _create_default_folder(name, runs, clock)
+        is_new = True
+    else:
         folder = choose_folder(name, out, runs, clock)
-        existed = folder.exists()
-        try:
-            make_folder(folder, new=out is None)
-        except FileExistsError:
-            continue  # Another run has just taken this name.
-        break
+        is_new = not folder.exists()
+        make_folder(folder)
 
     try:
         yield folder
     finally:
-        if not existed:
+        if is_new:
             with contextlib.suppress(OSError):  # A folder that contains a run stays.
                 folder.rmdir()
+
+
+def _create_default_folder(name: str, runs: Path, clock: Clock) -> Path:
+    while True:
+        folder = choose_folder(name, None, runs, clock)
+        try:
+            folder.mkdir(parents=True)
+        except FileExistsError:
+            continue  # Another run has just taken this name.
+        except OSError as error:
+            raise _unwritable_error(folder, error) from error
+        return folder
 
 
 def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path:
@@ -91,11 +96,7 @@ def _require_empty(folder: Path) -> None:
 
 
 def require_free_space(path: Path) -> None:
-    """Check that the disk of `path` is not nearly full. The path need not exist yet.
-
-    Raises:
-        Refused: fewer than `FREE_MB_MIN` megabytes are free.
-    """
+    """Raise `Refused` if the disk of `path` is nearly full. The path need not exist yet."""
     absolute = path.absolute()
     nearest_existing = next(folder for folder in (absolute, *absolute.parents) if folder.exists())
 
@@ -108,18 +109,11 @@ def require_free_space(path: Path) -> None:
         )
 
 
-def make_folder(folder: Path, *, new: bool = False) -> None:
-    """Create the folder with its parents.
-
-    Raises:
-        Refused: the folder cannot be created.
-        FileExistsError: `new` is set, and the folder exists.
-    """
+def make_folder(folder: Path) -> None:
+    """Create the folder with its parents unless it exists, or raise `Refused`."""
     try:
-        folder.mkdir(parents=True, exist_ok=not new)
+        folder.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        if new and isinstance(error, FileExistsError):
-            raise
         raise _unwritable_error(folder, error) from error
 
 

@@ -1,9 +1,11 @@
-"""Heals what is open in the ledger: faults, operator's actions, Kafka's quota and CPU settings.
+"""Undoes the changes that the ledger lists: faults, operator's actions, Kafka's quota, CPU limits.
 
-The *ledger* is a file with one entry for each change to the cluster. An entry has all that its heal
-needs, so the runner, the watchdog and `lab heal` can each use this module in their own process. An
-entry is closed only once the cluster confirms the heal. A function for one entry returns its
-failure as text, so that the caller goes on to heal the other entries.
+The *ledger* is a file with one entry for each change to the cluster. An entry has all that is
+needed to heal it, so this also works in another process after the run has died. An entry is closed
+only once the cluster confirms the heal.
+
+The functions for a single entry return a failure instead of raising it, so that their callers go
+on to heal the other entries.
 """
 
 from collections.abc import Callable, Sequence
@@ -12,7 +14,7 @@ from functools import partial
 from typing import TYPE_CHECKING, cast
 
 from lab.core.cluster import Cluster
-from lab.core.errors import LabError, NotHealed
+from lab.core.errors import Aborted, LabError, NotHealed
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.polling import poll
@@ -26,8 +28,8 @@ HEAL_TIMEOUT_S = 30.0
 """Resuming the broker takes milliseconds, but a starved Docker daemon needs seconds to answer."""
 
 SHIPPER_TEST_HEAL_TIMEOUT_S = 120.0
-"""A shipper test's writers are gone only when their kubelets have ended them. That takes over 30 s
-beside the 30 shippers of a fix on 2 cores."""
+"""Healing a test of a log shipper waits until the kubelets have ended its pods. That takes over
+30 s when 30 shippers share 2 cores."""
 
 POLL_INTERVAL_S = 0.2
 
@@ -78,54 +80,76 @@ def heal_and_close(entries: Sequence[LedgerEntry], ledger: Ledger, cluster: Clus
     Raises:
         NotHealed: at least one entry is not healed; the others are.
     """
+    # Kafka's quota goes last, because its end releases a flood of logs that would take down nodes
+    # whose CPU is still limited.
+    newest_first = reversed(entries)
+    in_order = sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA)
+
     healed: list[str] = []
     failures: list[HealFailure] = []
-    for entry in _in_healing_order(entries):
-        problem = heal_and_close_entry(entry, ledger, cluster)
-        if problem is None:
-            healed.append(entry.fault)
+    for entry in in_order:
+        failure = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
+        if failure:
+            failures.append(failure)
         else:
-            failures.append(HealFailure(entry, problem))
+            healed.append(entry.fault)
 
     if failures:
         raise not_healed_error(failures)
     return healed
 
 
-def _in_healing_order(entries: Sequence[LedgerEntry]) -> list[LedgerEntry]:
-    newest_first = reversed(entries)
-    # Kafka's quota goes last, because its end releases a flood that would take capped nodes down.
-    return sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA)
+def heal_entry(
+    entry: LedgerEntry, cluster: Cluster, targets: Targets | None = None
+) -> HealFailure | None:
+    """Repeat an entry's heal until the cluster confirms it. Return the failure, if any.
 
-
-def heal_and_close_entry(
-    entry: LedgerEntry, ledger: Ledger, cluster: Cluster, targets: Targets | None = None
-) -> str | None:
-    """Heal one entry with `heal_entry`, and close it. Return None, or why it is still open."""
-    problem = heal_entry(entry, cluster, targets)
-    if problem is not None:
-        return problem
-    return close_ledger_entry(ledger, entry)
-
-
-def heal_entry(entry: LedgerEntry, cluster: Cluster, targets: Targets | None = None) -> str | None:
-    """Repeat an entry's heal until the cluster confirms it. Return None, or why that failed.
-
-    Only the run's own process passes `targets`, which has the clients that an action may have shed.
+    The run's own process passes `targets`, so that an undo can also reach its load generator.
     """
     settings = (BROKER_QUOTA, CPU_LIMITS, CPU_PRIORITY)
     if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, *settings}:
-        return f"unknown fault {entry.fault!r}"
+        return HealFailure(entry, f"unknown fault {entry.fault!r}")
 
     undo = _undo_for(entry, targets or Targets(cluster))
     attempt = partial(_try_healing, entry, undo, cluster)
-    is_of_shipper_test = entry.fault in SHIPPER_TEST_FAULTS
-    timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S if is_of_shipper_test else HEAL_TIMEOUT_S
+    timeout_s = HEAL_TIMEOUT_S
+    if entry.fault in SHIPPER_TEST_FAULTS:
+        timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S
 
     problem = poll(cluster.clock, attempt, timeout_s, POLL_INTERVAL_S)
     if problem is None:
         return None
-    return f"{problem}, after {timeout_s:g} s"
+    return HealFailure(entry, f"{problem}, after {timeout_s:g} s")
+
+
+def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo:
+    """Return the functions that heal this kind of entry, and that check whether it is healed."""
+    cluster = targets.cluster
+
+    if entry.fault == CPU_LIMITS:
+        managed = cast("ManagedCluster", cluster)
+        return _Undo(managed.remove_cpu_limits, managed.has_cpu_limits)
+    if entry.fault == CPU_PRIORITY:
+        return _Undo(cluster.nodes.restore_priority, cluster.nodes.has_priority)
+    if entry.fault == BROKER_QUOTA:
+        quota = cluster.broker_quota()
+        return _Undo(quota.remove, is_active=lambda: quota.read() is not None)
+
+    # Another version of the lab may have written the record. So it is loaded with
+    # `model_construct`, which validates nothing and ignores unknown fields.
+    if entry.fault in OPERATOR_ACTIONS:
+        action = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"])
+        baseline = entry.record["baseline"]
+        return _Undo(
+            heal=partial(action.undo, targets, baseline),
+            is_active=partial(action.is_active, targets, baseline),
+        )
+
+    fault_class = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault]
+    # A fault has its name in the field `fault`, and a remedy in `remedy`.
+    fields = {**entry.record, "fault": entry.fault, "remedy": entry.fault}
+    fault = fault_class.model_construct(**fields)
+    return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))
 
 
 def _try_healing(entry: LedgerEntry, undo: _Undo, cluster: Cluster) -> str | None:
@@ -156,42 +180,22 @@ def _has_ended_with_cluster(entry: LedgerEntry, cluster: Cluster) -> bool:
     return isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
 
 
-def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo:
-    cluster = targets.cluster
-
-    if entry.fault == CPU_LIMITS:
-        managed = cast("ManagedCluster", cluster)
-        return _Undo(managed.remove_cpu_limits, managed.has_cpu_limits)
-    if entry.fault == CPU_PRIORITY:
-        return _Undo(cluster.nodes.restore_priority, cluster.nodes.has_priority)
-    if entry.fault == BROKER_QUOTA:
-        quota = cluster.broker_quota()
-        return _Undo(quota.remove, is_active=lambda: quota.read() is not None)
-
-    # Another version of the lab may have written the record. So it is loaded with
-    # `model_construct`, which validates nothing and ignores unknown fields.
-    if entry.fault in OPERATOR_ACTIONS:
-        action = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"])
-        baseline = entry.record["baseline"]
-        return _Undo(
-            heal=partial(action.undo, targets, baseline),
-            is_active=partial(action.is_active, targets, baseline),
-        )
-
-    fault_class = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault]
-    # A fault has its name in the field `fault`, and a remedy in `remedy`.
-    fields = {**entry.record, "fault": entry.fault, "remedy": entry.fault}
-    fault = fault_class.model_construct(**fields)
-    return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))
+def open_ledger_entry(ledger: Ledger, entry: LedgerEntry, name: str, on_failure: str) -> None:
+    """Write an entry before its change, or raise `Aborted`, which ends with `on_failure`."""
+    try:
+        ledger.open(entry)
+    except OSError as error:
+        cause = f"{error.strerror or error}; {on_failure}"
+        raise Aborted(f"write the ledger before {name}", cause, "free disk space") from error
 
 
-def close_ledger_entry(ledger: Ledger, entry: LedgerEntry) -> str | None:
-    """Record in the ledger that the entry is healed. Return None, or why that failed."""
+def close_ledger_entry(ledger: Ledger, entry: LedgerEntry) -> HealFailure | None:
+    """Record in the ledger that the entry is healed. Return the failure, if any."""
     try:
         ledger.close(entry.id)
     except OSError as error:
         reason = error.strerror or error
-        return f"healed, but the ledger could not be written: {reason}"
+        return HealFailure(entry, f"healed, but the ledger could not be written: {reason}")
     return None
 
 

@@ -23,11 +23,15 @@ class Interrupted(KeyboardInterrupt):
 
 
 class Interrupts:
-    """Decides when a signal interrupts the run. `received` names the first, such as "SIGINT"."""
+    """Decides when a signal interrupts the run.
+
+    A signal raises `Interrupted` by itself only once, so that a second Ctrl-C cannot break into the
+    handling of the first. In case a library swallows that exception, the run also calls
+    `raise_if_interrupted` regularly. `received` names the first signal, such as "SIGINT".
+    """
 
     def __init__(self) -> None:
         self.received: str | None = None
-        # After the first exception, only a direct call of `raise_if_interrupted` raises another.
         self._has_raised_once = False
         self._shield_depth = 0
         self._is_run_ending = False
@@ -71,11 +75,7 @@ class Interrupts:
         self._is_run_ending = True
 
     def raise_if_interrupted(self) -> None:
-        """Raise a signal that was delayed, or whose exception a library has swallowed.
-
-        Raises:
-            Interrupted: a signal has arrived, and the run is not ending yet.
-        """
+        """Raise `Interrupted` if a signal has arrived, unless it is delayed or the run ends."""
         if self.received and self._shield_depth == 0 and not self._is_run_ending:
             self._has_raised_once = True
             raise Interrupted(self.received)

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from copy import copy
 from dataclasses import dataclass
-from functools import partial
 from pathlib import Path
 from typing import Literal, TypeVar
 
@@ -49,11 +48,38 @@ class RunOutcome:
     error: LabError | None
 
 
+@dataclass(slots=True)
+class _Ending:
+    """Holds the status and the error of a run during its clean-up, which can still fail."""
+
+    status: Status
+    error: LabError | None
+
+    def add_error(self, later: LabError) -> None:
+        """Fail the run. If it has failed already, merge both errors into one."""
+        if self.status == "completed":
+            self.status = "aborted"
+
+        earlier = self.error
+        if earlier is None:
+            self.error = later
+        elif isinstance(later, NotHealed):  # This error decides the exit code and the advice.
+            cause = f"{later.cause}; before that, {_describe_error(earlier)}"
+            self.error = NotHealed(later.tried, cause, later.next_step)
+        else:
+            self.error = copy(earlier)
+            self.error.cause = f"{earlier.cause}; afterwards, {_describe_error(later)}"
+
+
 class LifeCycle:
     """Takes one run from the lock to its last event.
 
-    Inside the block of `claim_lab`, create `folder`, and call `open_history` and `run_and_heal`.
-    `state` is the folder of the ledger and the lock.
+    `state` is the folder of the ledger and the lock. Use the class like this:
+
+        with life_cycle.claim_lab("run", name, out):
+            make_folder(life_cycle.folder)
+            injector = life_cycle.open_history()
+            outcome = life_cycle.run_and_heal(inject_faults, injector.heal_all, clean_up)
     """
 
     # `claim_lab` sets the first two attributes, and `open_history` the other two.
@@ -77,7 +103,7 @@ class LifeCycle:
 
     @contextmanager
     def claim_lab(self, noun: str, name: str, out: Path | None) -> Iterator[None]:
-        """Choose the run's folder and heal leftovers. The block holds the lock and handles signals.
+        """Lock the lab for the block, choose the run's folder, and heal earlier runs' faults.
 
         Args:
             noun: what messages call the run, such as "test".
@@ -135,31 +161,19 @@ class LifeCycle:
             BaseException: an exception that ends the program or a test, such as `SystemExit`, is
                 raised again after the last event.
         """
-        status, run_error = self._run_until_end(run)
-        error = _as_lab_error(status, run_error)
+        ending = self._run_until_end(run)
 
         with self._progress.step("Healing") as step:
             unhealed = self._retry_if_interrupted(heal)
             step.set_detail("not healed" if unhealed else "all faults healed")
 
-        problems = None
-        try:
-            problems = self._retry_if_interrupted(partial(self._call_finish, finish, status))
-        except NotHealed as finish_error:
-            error = _join_errors(error, finish_error)
-        except Exception as finish_error:  # noqa: BLE001  # The history must end after any error.
-            error = _join_errors(error, _as_lab_error("aborted", finish_error))
-
-        # Even a run that reached its end fails if something went wrong during the clean-up.
-        if self._pending_exit and not error:
-            status = "interrupted"
-            error = _as_lab_error(status, self._pending_exit)
+        problems = self._clean_up(finish, ending)
+        if self._pending_exit and not ending.error:
+            ending = _Ending("interrupted", _as_lab_error(self._pending_exit))
         if unhealed:
-            error = _join_errors(error, not_healed_error(unhealed))
-        if error and status == "completed":
-            status = "aborted"
+            ending.add_error(not_healed_error(unhealed))
 
-        outcome = self._end_history(status, error, problems or ())
+        outcome = self._end_history(ending, problems)
         self._watchdog.end()
 
         if self._pending_exit:
@@ -168,7 +182,7 @@ class LifeCycle:
             raise self._pending_exit
         return outcome
 
-    def _run_until_end(self, run: Callable[[], None]) -> tuple[Status, BaseException | None]:
+    def _run_until_end(self, run: Callable[[], None]) -> _Ending:
         """Return how `run` ended. From then on signals are ignored, so that none stops a heal."""
         status: Status = "completed"
         error: BaseException | None = None
@@ -188,10 +202,24 @@ class LifeCycle:
                 self._pending_exit = interruption
 
         self._interrupts.stop_raising()
-        return status, error
+        return _Ending(status, None if error is None else _as_lab_error(error))
+
+    def _clean_up(self, finish: Finish, ending: _Ending) -> Sequence[str]:
+        """Call `finish`, and return the problems that it reports. An error is added to `ending`."""
+
+        def call_finish() -> Sequence[str] | None:
+            return finish("interrupted" if self._pending_exit else ending.status)
+
+        try:
+            return self._retry_if_interrupted(call_finish) or ()
+        except NotHealed as error:
+            ending.add_error(error)
+        except Exception as error:  # noqa: BLE001  # The history must end after any error.
+            ending.add_error(_as_lab_error(error))
+        return ()
 
     def _retry_if_interrupted(self, clean_up: Callable[[], T]) -> T:
-        """Call an idempotent function. An exit or a test's time-out is kept in `_pending_exit`."""
+        """Call an idempotent function, and call it again if `SystemExit` or the like stops it."""
         try:
             return clean_up()
         except Exception:
@@ -201,58 +229,38 @@ class LifeCycle:
                 self._pending_exit = interruption
             return clean_up()
 
-    def _call_finish(self, finish: Finish, status: Status) -> Sequence[str] | None:
-        if self._pending_exit:
-            return finish("interrupted")
-        return finish(status)
-
-    def _end_history(
-        self, status: Status, error: LabError | None, problems: Sequence[str]
-    ) -> RunOutcome:
+    def _end_history(self, ending: _Ending, problems: Sequence[str]) -> RunOutcome:
         """Write the `end` event and close the history. A run's own error outranks a full disk."""
+        error = ending.error
         if error:
             problems = [_describe_error(error), *problems]
         reason = "; ".join(problems)
 
         try:
             with closing(self._history):
-                self.recorder.record("end", sync=True, status=status, reason=reason)
+                self.recorder.record("end", sync=True, status=ending.status, reason=reason)
         except (Aborted, OSError) as write_error:
-            error = error or _as_lab_error("aborted", write_error)
-        return RunOutcome(self.folder, status, reason, error)
+            error = error or _as_lab_error(write_error)
+        return RunOutcome(self.folder, ending.status, reason, error)
 
 
-def _as_lab_error(status: Status, error: BaseException | None) -> LabError | None:
+def _as_lab_error(error: BaseException) -> LabError:
     """Turn what ended a run into an error for the user, assuming that the final heal succeeds."""
     if isinstance(error, NotHealed):
         cause = f"{error.cause}; it was healed late"
         aborted = Aborted("heal a fault on time", cause, "run it again")
-    elif error is None or isinstance(error, LabError):
+    elif isinstance(error, LabError):
         return error
-    elif status == "interrupted":
+    elif isinstance(error, Exception):
+        cause = f"{type(error).__name__}: {error}"
+        aborted = Aborted("finish the run", cause, "lab doctor; then run again")
+    else:
         source = str(error) if isinstance(error, Interrupted) else type(error).__name__
         cause = f"interrupted by {source}; all faults are healed"
         aborted = Aborted("finish the run", cause, "run it again")
-    else:
-        cause = f"{type(error).__name__}: {error}"
-        aborted = Aborted("finish the run", cause, "lab doctor; then run again")
 
     aborted.__cause__ = error
     return aborted
-
-
-def _join_errors(earlier: LabError | None, later: LabError | None) -> LabError | None:
-    if earlier is None or later is None:
-        return earlier or later
-
-    # Something that is not healed decides the exit code and the advice.
-    if isinstance(later, NotHealed):
-        cause = f"{later.cause}; before that, {_describe_error(earlier)}"
-        return NotHealed(later.tried, cause, later.next_step)
-
-    joined = copy(earlier)
-    joined.cause = f"{earlier.cause}; afterwards, {_describe_error(later)}"
-    return joined
 
 
 def _describe_error(error: LabError) -> str:

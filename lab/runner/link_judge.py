@@ -1,16 +1,13 @@
 """Judges a run in progress: which links have fired, and whether the platform has recovered.
 
-A *link* is a numbered step of the cascade, and *fires* when the samples show that step. The last
-link, *metastable*, fires if the platform stays down after its trigger is gone. The platform has
-*recovered* once it has been steady for `recovery_stable_s`. *Calm* is stricter: in addition, no
-node is starved, and no flood of logs is yet to come.
+A *link* is a numbered step of the cascading failure, such as "nodes become NotReady", and it
+*fires* when the run's samples show that step. The runner needs these answers to trigger an
+operator's actions and to end a run early.
 
-`lab.runner.response` needs these answers to trigger actions and to end a run early. They come from
-a child process, because computing between the probes' threads would distort the latencies that they
-measure. The live page's monitor is no alternative, since it may fall a minute behind.
-
-`LinkJudge` is the runner's side, and `main` is the child. The child answers each line of JSON on
-its standard input with one line, and exits when that input closes.
+A child process does the judging, because computing between the probes' threads would distort the
+latencies that they measure. `LinkJudge` is the runner's side, and `main` is the child. The runner
+sends one line of JSON with the arguments of `judge_so_far`, and gets one with a `Judgement`.
+The live page's process cannot do this job, since it may fall a minute behind.
 """
 
 import json
@@ -20,6 +17,7 @@ from collections.abc import Collection
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from select import select
+from typing import Any
 
 from lab.adapters.child_process import ChildProcess
 from lab.checkers import calm, recovery
@@ -50,9 +48,10 @@ class Judgement:
         last_seq: the last event that was judged.
         until_s: the time of that event.
         fired: the number and the time of each awaited link that has fired, such as `[(3, 95.2)]`.
-        recovered_at_s: when the recovery began, or None if there is none or it was not judged.
-        metastable_decided_at_s: until when the run must last to decide that link, if known.
-        is_calm: lets a run that expects no failure stop early.
+        recovered_at_s: since when the platform has been steady, or None if that was not found.
+        metastable_decided_at_s: until when the run must last to tell whether the platform stays
+            down after the fault is gone (a metastable failure), or None if that is not known yet.
+        is_calm: the platform is steady, no node lacks CPU, and no flood of logs is yet to come.
     """
 
     last_seq: int
@@ -83,16 +82,16 @@ class LinkJudge:
     def poll(
         self, awaited: Collection[int], *, judge_recovery: bool, judge_calm: bool = False
     ) -> Judgement | None:
-        """Ask for `judge_so_far` if a question is due, and return a new judgement if one is ready.
+        """Return the child's next judgement, or None if there is none yet. Call this repeatedly.
+
+        The arguments are those of `judge_so_far`. They are only sent when a new question is due.
 
         Raises:
             Aborted: the child has failed or ended.
         """
         child = self.start()
 
-        if not self._awaits_reply:
-            if self._clock.now_s() < self._next_question_s:
-                return None
+        if not self._awaits_reply and self._clock.now_s() >= self._next_question_s:
             question = {
                 "awaited": sorted(awaited),
                 "judge_recovery": judge_recovery,
@@ -101,18 +100,22 @@ class LinkJudge:
             child.send(json.dumps(question).encode() + b"\n")
             self._awaits_reply = True
 
-        readable, _, _ = select([child.output], [], [], 0)
-        if not readable:
+        if not self._awaits_reply:
             return None
+        readable, _, _ = select([child.output], [], [], 0)
+        return self._read_reply(child) if readable else None
 
-        reply = json.loads(child.output.readline() or '{"error": "its process has ended"}')
+    def _read_reply(self, child: ChildProcess) -> Judgement:
+        line = child.output.readline()
+        reply: dict[str, Any] = json.loads(line) if line else {"error": "its process has ended"}
         if "error" in reply:
             raise Aborted("judge the links during the run", reply["error"], "run it again")
 
-        pause_s = max(PAUSE_S_MIN, reply.pop("cpu_s") / CPU_SHARE)
+        # With a share of 4 %, a judgement that took 0.2 s of CPU is followed by a pause of 5 s.
+        pause_s = max(PAUSE_S_MIN, reply["cpu_s"] / CPU_SHARE)
         self._next_question_s = self._clock.now_s() + pause_s
         self._awaits_reply = False
-        return Judgement(**reply)
+        return Judgement(**reply["judgement"])
 
     def end(self) -> None:
         child = self._child
@@ -133,7 +136,7 @@ def judge_so_far(
     if times is None:  # The steady phase is not over yet.
         return Judgement(last_seq, history.end_s, fired=[], recovered_at_s=None)
 
-    # A link without a check of its own is derived from the results of the others.
+    # Checking all links costs more CPU. Calm needs them, as does a link derived from the others.
     needs_all_links = judge_calm or any(LINKS[number].check is None for number in awaited)
     if needs_all_links:
         links = check_all_links(history, times)
@@ -162,7 +165,7 @@ def _find_recovery_time_s(history: History, times: RunTimes) -> float | None:
 
 
 def main(folder: str) -> None:
-    """Answer the runner's questions about the run in `folder`."""
+    """Answer the runner's questions about the run in `folder`, until standard input closes."""
     history = History([])
     tail = HistoryTail.for_run(Path(folder))
 
@@ -171,7 +174,7 @@ def main(folder: str) -> None:
         try:
             history.extend(tail.read_new_events())
             judgement = judge_so_far(history, **json.loads(question))
-            reply = {**asdict(judgement), "cpu_s": time.thread_time() - started_s}
+            reply = {"judgement": asdict(judgement), "cpu_s": time.thread_time() - started_s}
         except Exception as error:  # noqa: BLE001  # The runner reports the error.
             reply = {"error": f"{type(error).__name__}: {error}"}
 

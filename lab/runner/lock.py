@@ -20,7 +20,7 @@ _HOLDER_BYTES_MAX = 1000
 
 
 class RunLock:
-    """Describes this process in the lock file, while it holds the lock."""
+    """Writes into the lock file which process holds it."""
 
     def __init__(self, descriptor: int, clock: Clock) -> None:
         self._descriptor = descriptor
@@ -39,11 +39,7 @@ class RunLock:
 
 @contextmanager
 def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
-    """Hold the lock file at `path` inside the block. This never waits for the lock.
-
-    Raises:
-        Refused: another process holds the lock, or the file cannot be opened.
-    """
+    """Hold the lock file at `path` inside the block. If it is taken, raise `Refused` at once."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _secure_folder(path.parent)
@@ -64,10 +60,7 @@ def _secure_folder(folder: Path) -> None:
     """Check that this user owns the folder, and let nobody else write to it.
 
     The lab trusts the credentials and the open faults in this folder, and any user could have
-    created it in /var/tmp.
-
-    Raises:
-        Refused: the folder belongs to another user, or is a symbolic link.
+    created it in /var/tmp. A symbolic link is refused too.
     """
     status = folder.lstat()
     if status.st_uid != os.geteuid() or not stat.S_ISDIR(status.st_mode):

@@ -1,32 +1,32 @@
-"""Takes an experiment through its phases: prepare, steady, outage, flood, recovery and heal.
+"""Takes an experiment through its phases:
 
-The steady phase starts the probes and the load, *sizes* the nodes by giving each a *cap* (a CPU
-quota), and lasts until the platform is steady. Its end is the *origin*, from which the steps of
-`lab.runner.timeline` count. The *flood* follows Kafka's outage, when the shippers catch up.
+1. prepare: start the workload's pods.
+2. steady: start the probes and the load, limit the nodes' CPU, and wait for a steady state.
+3. outage, flood and recovery: inject and heal the faults as `lab.runner.timeline` schedules them.
+   The flood is the time after an outage of Kafka in which the log shippers catch up.
+4. heal: undo whatever is still in place.
 
-One thread drives all of this. Between its steps it waits in `Phases._check_and_sleep`, which also
-advances the faults and the operator's response. `lab.runner.life_cycle` handles the signals.
+One thread drives all of this. Whenever it waits, it does so in `Phases._check_and_sleep`, which
+notices a reason to abort, and keeps the faults and the operator's actions going.
 """
 
-import math
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError
 from lab.core.formatting import pluralize
 from lab.core.progress import Progress
-from lab.core.protocols import LoadGenerator
 from lab.experiments.experiment import Experiment
 from lab.history.recorder import Recorder
 from lab.runner.backlog_writer import BacklogWriter
 from lab.runner.heal import HealFailure
 from lab.runner.injector import FaultInjector
 from lab.runner.quota import QuotaRunner
+from lab.runner.recorded_load import RecordedLoad
 from lab.runner.response import Response
 from lab.runner.sampling import Sampling
 from lab.runner.sidecar_limit import SidecarLimit
@@ -43,23 +43,18 @@ EFFECT_POLL_S = 0.05
 """The interval is this short while a fault is injected or healed, or its effect is awaited."""
 
 CAPS_POLL_S = 5.0
-"""After the steady phase, the runner checks this often that its caps and faults are in place."""
-
-
-@dataclass(frozen=True, slots=True)
-class _RunningLoad:
-    profile: str
-    start_event: int
+"""After the steady phase, the runner checks this often that its CPU caps and faults remain."""
 
 
 @dataclass(slots=True)
 class Phases:
-    """Runs one experiment. After `run`, call `heal` and `finish_recording`, even if it failed.
+    """Runs one experiment. After `run`, call `heal` and `stop_sampling`, even if it failed.
 
     Args:
         response: takes the operator's actions, and may end the recovery phase early.
         check_for_abort: raises if there is a reason to stop, such as a signal.
-        record_correction: stores the experiment again if the sizing has changed it.
+        record_correction: stores the experiment again if it had to be adapted to this machine.
+        logs_since_s: from when on the services' logs are worth saving, on the run clock.
     """
 
     experiment: Experiment
@@ -70,19 +65,18 @@ class Phases:
     steady_check: SteadyStateCheck
     injector: FaultInjector
     response: Response
-    load: LoadGenerator
+    load: RecordedLoad
     check_for_abort: Callable[[], None]
     record_correction: Callable[[Experiment], None]
     quota: QuotaRunner | None = None
     sidecar_limit: SidecarLimit | None = None
+    logs_since_s: float = 0.0
 
     _phase: str | None = None
-    _running_load: _RunningLoad | None = None
     _sampling: Sampling | None = None
     _backlog: BacklogWriter | None = None
     _flood_event: int | None = None
-    _logs_since_s: float = 0.0
-    _next_caps_check_s: float = math.inf  # No check is due before the origin.
+    _next_caps_check_s: float | None = None  # The checks begin after the steady phase.
 
     def run(self) -> None:
         """Run the preparation, the steady phase, the timeline and the recovery.
@@ -96,13 +90,12 @@ class Phases:
         self._run_steady_phase()
 
         self._next_caps_check_s = self.clock.now_s() + CAPS_POLL_S
-        origin_s = self.recorder.now_s()
+        origin_s = self.recorder.now_s()  # The times of the timeline count from here.
         self.response.begin(origin_s)
-        time_lapse = self.experiment.time_lapse
-        if time_lapse:  # The pods write the logs of a long outage during a short one.
-            self._backlog = BacklogWriter(
-                time_lapse, self.world.cluster, self.world.sizing, self.load, self.recorder
-            )
+        if plan := self.experiment.time_lapse:  # A short outage gets the logs of a long one.
+            world = self.world
+            load = self.load.generator
+            self._backlog = BacklogWriter(plan, world.cluster, world.sizing, load, self.recorder)
 
         self._run_timeline(origin_s)
         self._run_recovery_phase(until_s=origin_s + timeline_end_s(self.experiment))
@@ -113,52 +106,33 @@ class Phases:
         """Heal every fault, undo every action and stop the load. Return what is not healed."""
         self.record_if_possible("phase", sync=True, phase="heal", state="begin")
         failures = [*self.injector.heal_all(), *self.response.finish()]
-        self._stop_load()
+        self.load.stop()
         self.record_if_possible("phase", sync=True, phase="heal", state="end")
         return failures
 
-    def finish_recording(self, folder: Path, *, completed: bool) -> list[str]:
-        """Stop the probes, save the services' logs and count the log lines. Return any problems."""
-        problems: list[str] = []
-
+    def stop_sampling(self) -> list[str]:
+        """Stop the probes, and return a problem for each of their threads that is stuck."""
         sampling = self._sampling
-        if sampling is not None:
-            stuck_threads = sampling.stop()
-            problems += [f"{name} did not end" for name in stuck_threads]
-            self.record_if_possible(
-                "lab", samples=sampling.samples, samples_late=sampling.samples_late
-            )
+        if sampling is None:
+            return []
 
-        self._save_logs(folder)
-
-        if completed:
-            with self.progress.step("Counting log lines") as step:
-                try:
-                    self.record_if_possible("accounting", **self.world.count_log_lines())
-                except Exception as error:  # noqa: BLE001  # A healed run can do without the count.
-                    problems.append(f"log lines were not counted: {error}")
-                    step.set_detail(str(error))
-        return problems
+        stuck_threads = sampling.stop()
+        self.record_if_possible("lab", samples=sampling.samples, samples_late=sampling.samples_late)
+        return [f"{name} did not end" for name in stuck_threads]
 
     def record_if_possible(self, kind: str, **fields: Any) -> None:
         """Record an event at the end of a run, where a full disk must not stop the healing."""
         with suppress(LabError):
             self.recorder.record(kind, **fields)
 
-    def _save_logs(self, folder: Path) -> None:
-        with self.progress.step("Saving the services' logs") as step:
-            try:
-                logs = self.world.save_logs(folder, self.recorder.now_s() - self._logs_since_s)
-            except Exception as error:  # noqa: BLE001  # Missing logs must not cost the result.
-                problem = f"{type(error).__name__}: {error}"
-                logs = [{"name": "all logs", "problem": problem[:300]}]
+    def _begin_phase(self, name: str) -> int:
+        self._phase = name
+        return self.recorder.record("phase", sync=True, phase=name, state="begin")
 
-            for log in logs:
-                self.record_if_possible("log_file", **log)
-
-            missing = [log["name"] for log in logs if "problem" in log]
-            if missing:
-                step.set_detail(f"not saved: {', '.join(missing)}")
+    def _end_phase(self, **fields: Any) -> None:
+        if self._phase is not None:
+            self.recorder.record("phase", sync=True, phase=self._phase, state="end", **fields)
+            self._phase = None
 
     # Before the faults
 
@@ -182,25 +156,25 @@ class Phases:
     def _run_steady_phase(self) -> None:
         phase_event = self._begin_phase("steady")
         # The preparation restarts the services, so their saved logs include it only if it fails.
-        self._logs_since_s = self.recorder.now_s()
+        self.logs_since_s = self.recorder.now_s()
         if self._sampling is not None:
             self._sampling.start()
 
         run_s_max = self._longest_run_s()
         quota_setup_s = self.quota.setup_s if self.quota else 0
-        self._start_load("steady", run_s_max + quota_setup_s, cause=phase_event)
+        self.load.start("steady", run_s_max + quota_setup_s, cause=phase_event)
         steady_since_s = self.recorder.now_s()
         while not self.world.logs_arrive(waited_s=self.recorder.now_s() - steady_since_s):
             self._wait_for(POLL_S)
 
-        # The quota precedes the sizing, so that the steady range does not include the load that
-        # its measurement puts on the broker.
+        # Measuring for the quota loads the broker. So it comes before the nodes' CPU is measured
+        # and capped, and the steady period starts again afterwards.
         if self.quota:
             with self.progress.step("Measuring the producers, and setting Kafka's quota"):
                 self.quota.set(self._wait_for, run_s_max)
             steady_since_s = self.recorder.now_s()
 
-        # The sidecars' limit precedes it too, as cgroup v1 refuses a cap below their lifted limit.
+        # This too must come first: cgroup v1 refuses a node's cap below a sidecar's raised limit.
         if self.sidecar_limit:
             self._limit_sidecars(self.sidecar_limit)
             steady_since_s = self.recorder.now_s()
@@ -233,9 +207,9 @@ class Phases:
             )
 
     def _size_nodes(self, sizing: NodeSizing) -> None:
-        """Cap the nodes' CPU. The sizing may correct the experiment for this machine."""
+        """Cap the nodes' CPU, which may also adapt the experiment to the speed of this machine."""
         record_sizing = partial(self.recorder.record, "sizing")
-        corrected = sizing.settle(self.load, self._wait_for, record_sizing)
+        corrected = sizing.settle(self.load.generator, self._wait_for, record_sizing)
 
         if corrected != self.experiment:
             self.experiment = corrected
@@ -243,14 +217,13 @@ class Phases:
             self.record_correction(corrected)
 
     def _await_steady_state(self) -> None:
-        deadline_s = self.recorder.now_s() + SETTLE_TIMEOUT_S
-        while True:
-            now_s = self.recorder.now_s()
-            if not self.steady_check.violations(now_s):
-                return
+        now_s = self.recorder.now_s()
+        deadline_s = now_s + SETTLE_TIMEOUT_S
+        while self.steady_check.violations(now_s):
             if now_s >= deadline_s:
                 raise self.steady_check.failure(now_s)
             self._check_and_sleep(POLL_S)
+            now_s = self.recorder.now_s()
 
     # From the first fault on
 
@@ -258,7 +231,7 @@ class Phases:
         remaining_steps = timeline(self.experiment)
         while remaining_steps:
             step = next_step(remaining_steps, self.injector.is_changing)
-            if step is None:
+            if step is None:  # The next step waits for an injection or a heal to end.
                 self._check_and_sleep(POLL_S)
                 continue
 
@@ -279,10 +252,10 @@ class Phases:
             self._backlog.advance(step.name, origin_s)
         elif step.action == "flood":
             self._flood_event = self.recorder.record("step", step=step.name, state="begin")
-            self._start_load("flood", self.experiment.flood_s, cause=self._flood_event)
+            self.load.start("flood", self.experiment.flood_s, cause=self._flood_event)
         elif step.action == "steady-load":
             remaining_s = timeline_end_s(self.experiment) - step.at_s
-            self._start_load("steady", remaining_s, cause=self._flood_event)
+            self.load.start("steady", remaining_s, cause=self._flood_event)
             self.recorder.record("step", cause=self._flood_event, step=step.name, state="end")
         else:
             self._begin_fault_step(step, origin_s)
@@ -300,7 +273,8 @@ class Phases:
 
         fault = self.experiment.actions[number].with_seed(self.experiment.seed + number)
         # The watchdog is another process, so it needs the system's clock and not the run's.
-        heal_by_s = self.clock.now_s() + origin_s + fault.heal_at_s - self.recorder.now_s()
+        run_start_s = self.clock.now_s() - self.recorder.now_s()
+        heal_by_s = run_start_s + origin_s + fault.heal_at_s
         self.injector.begin_inject(number, fault, heal_by_s, event, record_end)
 
     def _run_recovery_phase(self, until_s: float) -> None:
@@ -320,7 +294,7 @@ class Phases:
     def _check_and_sleep(self, seconds: float) -> None:
         """Raise if the run must stop, do the work that is due, and sleep for the time left."""
         self.check_for_abort()
-        load_problem = self.load.problem()
+        load_problem = self.load.generator.problem()
         if load_problem:
             advice = "read locust.log in the run's folder, then run again"
             raise Aborted("keep the load running", load_problem, advice)
@@ -329,7 +303,7 @@ class Phases:
         was_waiting = self.injector.is_waiting
         self.injector.advance()
         self.response.advance(in_recovery_phase=self._phase == "recovery")
-        if started_s >= self._next_caps_check_s:
+        if self._next_caps_check_s is not None and started_s >= self._next_caps_check_s:
             self._require_caps_and_faults()
 
         # The sleep is also short if a change has just ended, so that a step which waited for that
@@ -345,41 +319,3 @@ class Phases:
             self.world.sizing.require_caps()
         self.injector.require_open_faults()
         self._next_caps_check_s = self.clock.now_s() + CAPS_POLL_S
-
-    # Recording the phases and the load
-
-    def _begin_phase(self, name: str) -> int:
-        self._phase = name
-        return self.recorder.record("phase", sync=True, phase=name, state="begin")
-
-    def _end_phase(self, **fields: Any) -> None:
-        if self._phase is not None:
-            self.recorder.record("phase", sync=True, phase=self._phase, state="end", **fields)
-            self._phase = None
-
-    def _start_load(self, profile: str, duration_s: float, cause: int | None) -> None:
-        """Replace the running load with the profile "steady" or "flood"."""
-        self._record_load_stop(cause)
-        self.load.start(profile, duration_s)
-        event = self.recorder.record("locust", cause=cause, change="start", profile=profile)
-        self._running_load = _RunningLoad(profile, event)
-
-    def _stop_load(self) -> None:
-        try:
-            self.load.stop()
-        except Exception as error:  # noqa: BLE001
-            # The healing goes on. Locust ends by itself after its time, or when the lab exits.
-            reason = f"{type(error).__name__}: {error}"
-            self.record_if_possible("locust", change="stop", profile="", reason=reason[:300])
-        else:
-            self._record_load_stop(cause=None)
-
-    def _record_load_stop(self, cause: int | None) -> None:
-        load = self._running_load
-        if load is None:
-            return
-
-        if cause is None:
-            cause = load.start_event
-        self.record_if_possible("locust", cause=cause, change="stop", profile=load.profile)
-        self._running_load = None

@@ -1,7 +1,10 @@
-"""Carries out `kafka.quota`, a fix that limits the rate at which the shippers may send a backlog.
+"""Carries out `kafka.quota`, a fix that limits how fast the log shippers may send to Kafka.
 
-The quota is a multiple of the producers' normal rate, which is measured in the steady phase. Like a
-fault, it is first written to the *ledger*, a file from which any process can remove it.
+The quota is a multiple of the producers' normal rate, which is measured before the first fault.
+For example, a normal rate of 50 kB/s and a `quota_multiple` of 2 give a quota of 100 kB/s.
+
+The quota is first written to the *ledger*, a file from which the *watchdog* process removes it if
+the run dies.
 """
 
 from collections.abc import Callable, Iterator
@@ -16,13 +19,7 @@ from lab.core.polling import poll
 from lab.core.protocols import Reading
 from lab.experiments.experiment import Experiment
 from lab.probes.polling import measured, polling_probe
-from lab.runner.heal import (
-    BROKER_QUOTA,
-    POLL_INTERVAL_S,
-    HealFailure,
-    heal_and_close_entry,
-    not_healed_error,
-)
+from lab.runner import heal
 from lab.runner.life_cycle import LifeCycle
 from lab.runner.watchdog_client import Watchdog
 
@@ -36,7 +33,7 @@ READ_BACK_TIMEOUT_S = 10.0
 """An idle broker applies a quota within half a second."""
 
 COUNT_MARGIN_S = 600.0
-"""The watchdog allows this extra time for healing, and for reading the topics."""
+"""The watchdog leaves the quota this much longer, for the healing and the count of log lines."""
 
 SAMPLE_INTERVAL_S = 2.0
 """Each sample opens a connection. This still gives five samples in one of Kafka's quota windows."""
@@ -47,7 +44,7 @@ class QuotaRunner:
 
     Attributes:
         probe: samples how long the broker throttles the producers, once the quota is set.
-        setup_s: is about the time that `set` takes.
+        setup_s: roughly how long `set` takes.
     """
 
     def __init__(
@@ -84,7 +81,7 @@ class QuotaRunner:
                 not have the quota afterwards.
             Unavailable: the broker or its log cannot be reached.
         """
-        # The quota stays while the log lines are counted, which waits up to twice `late_lines_s`.
+        # The quota stays during the final count, which waits up to twice this time for late lines.
         late_lines_s_max = 2 * self._experiment.workload.late_lines_s
         self._open_in_ledger(self.setup_s + run_s_max + late_lines_s_max + COUNT_MARGIN_S)
 
@@ -103,41 +100,19 @@ class QuotaRunner:
         )
         self._client_ids = cycle(producers.client_ids)
 
-    def remove(self) -> None:
-        """Record the quota that the broker still has, and remove it. Any backlog then floods Kafka.
-
-        Raises:
-            NotHealed: the removal is not confirmed; the ledger keeps the quota.
-        """
-        if self._entry is None:
-            return
-
-        recorder = self._life_cycle.recorder
-        with suppress(LabError):
-            recorder.record("quota", change="checked", bytes_per_s=self._broker_quota.read())
-
-        problem = heal_and_close_entry(self._entry, self._life_cycle.ledger, self._cluster)
-        self._watchdog.ledger_changed()
-        if problem is not None:
-            raise not_healed_error([HealFailure(self._entry, problem)])
-
-        self._entry = None
-        with suppress(LabError):
-            recorder.record("quota", sync=True, change="removed")
-
     def _open_in_ledger(self, remove_after_s: float) -> None:
         self._watchdog.ensure_ready()
 
+        ledger = self._life_cycle.ledger
         entry_id = f"{self._life_cycle.folder.name}/quota"
         heal_by_s = self._cluster.clock.now_s() + remove_after_s
-        self._entry = LedgerEntry(entry_id, BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
+        # The entry is kept before it is written, so that `remove` also knows it after a Ctrl-C.
+        self._entry = LedgerEntry(entry_id, heal.BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
         try:
-            self._life_cycle.ledger.open(self._entry)
-        except OSError as error:
+            heal.open_ledger_entry(ledger, self._entry, "the quota", on_failure="no quota was set")
+        except Aborted:
             self._entry = None
-            reason = error.strerror or error
-            cause = f"{reason}; no quota was set"
-            raise Aborted("write the ledger before the quota", cause, "free disk space") from error
+            raise
         self._watchdog.ledger_changed()
 
     def _measure_producers(self, wait: Callable[[float], None]) -> Producers:
@@ -163,13 +138,38 @@ class QuotaRunner:
                 return "the broker reports none"
             return f"the broker reports {reported:.0f} B/s"
 
-        problem = poll(self._cluster.clock, describe_mismatch, READ_BACK_TIMEOUT_S, POLL_INTERVAL_S)
+        clock = self._cluster.clock
+        problem = poll(clock, describe_mismatch, READ_BACK_TIMEOUT_S, heal.POLL_INTERVAL_S)
         if problem:
             what = f"set a quota of {bytes_per_s} B/s on Kafka"
             raise Aborted(what, problem, "lab doctor; then run again")
 
+    def remove(self) -> None:
+        """Record the quota that the broker still has, and remove it. Any backlog then floods Kafka.
+
+        Raises:
+            NotHealed: the removal is not confirmed; the ledger keeps the quota.
+        """
+        if self._entry is None:
+            return
+
+        recorder = self._life_cycle.recorder
+        with suppress(LabError):
+            recorder.record("quota", change="checked", bytes_per_s=self._broker_quota.read())
+
+        failure = heal.heal_entry(self._entry, self._cluster)
+        if failure is None:
+            failure = heal.close_ledger_entry(self._life_cycle.ledger, self._entry)
+        self._watchdog.ledger_changed()
+        if failure:
+            raise heal.not_healed_error([failure])
+
+        self._entry = None
+        with suppress(LabError):
+            recorder.record("quota", sync=True, change="removed")
+
     def _sample_throttle_time(self) -> list[Reading]:
-        """Return the throttle time of one producer. The producers take turns."""
+        """Return how long the broker throttles a producer. Each sample asks about the next one."""
         client_ids = self._client_ids
         if client_ids is None:
             return []

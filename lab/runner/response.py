@@ -1,17 +1,17 @@
 """Plays the operator who responds to the incident, and decides whether the run may end early.
 
-The actions come from the experiment's *runbook*, or from the user while a run is *held* open with
-`--hold`. A step of the runbook may wait for a *link*, a step of the cascade, to *fire* (be seen).
+The operator's actions come from the experiment's *runbook*, or from the user if the run is *held*
+open with `--hold`. A step of the runbook may wait until the samples show a certain *link*, a
+numbered step of the cascading failure.
 
-A run ends before its time in three cases: the user ends it, the platform has recovered, or the
-experiment has `stop_early` and its result is clear. `lab.runner.link_judge` judges all of that.
+A run ends before its time if the user ends it, if the platform has recovered, or if the experiment
+has `stop_early` and its result is clear.
 """
 
 from dataclasses import dataclass
 
 from lab.core.clock import Clock
 from lab.core.errors import Aborted, LabError, Refused
-from lab.core.reasons import ReasonCode
 from lab.experiments.experiment import Experiment
 from lab.experiments.runbook import is_possible
 from lab.experiments.runbook_files import parse_manual_action
@@ -19,6 +19,7 @@ from lab.faults.operator_action import LoadShedding
 from lab.history.recorder import Recorder
 from lab.runner.actions import ActionRunner
 from lab.runner.control import ControlServer, OperatorCommand
+from lab.runner.early_stop import EarlyStop
 from lab.runner.heal import HealFailure
 from lab.runner.link_judge import Judgement, LinkJudge
 from lab.runner.runbook_progress import RunbookProgress
@@ -28,12 +29,8 @@ START_ATTEMPTS_MAX = 3
 """A step is given up after this many attempts. Each may wait several seconds for the cluster."""
 
 UNDO_GRACE_S = 120.0
-"""The watchdog undoes an action this long after the planned end of the run. The runner may need
-30 s for each of several actions."""
-
-WATCH_AFTER_LAST_LINK_S = 60.0
-"""With `stop_early`, the run goes on this long after the last expected link, because a link fires
-at the very start of its damage."""
+"""The watchdog process undoes an action this long after the planned end of the run. The runner
+itself may need 30 s to undo each of several actions."""
 
 
 @dataclass(slots=True)
@@ -52,10 +49,10 @@ class Response:
     is_over: bool = False
 
     _runbook: RunbookProgress | None = None  # This is set from `begin` until `finish`.
+    _early_stop: EarlyStop | None = None
     _undo_by_s: float = 0.0
     _failed_starts_in_a_row: int = 0
     _was_recovered: bool = False
-    _stop_at_s: float | None = None
 
     def prepare(self) -> None:
         """Start the judge's process, if a trigger or the end of the run depends on it."""
@@ -67,6 +64,8 @@ class Response:
         """Allow actions from now on. `origin_s` is the end of the steady phase on the run clock."""
         self._runbook = RunbookProgress(self.experiment.runbook, origin_s)
         self._undo_by_s = self.clock.now_s() + timeline_end_s(self.experiment) + UNDO_GRACE_S
+        if self.experiment.stop_early:
+            self._early_stop = EarlyStop(self.experiment, self.recorder, self.judge, self._runbook)
         if self.experiment.hold:
             self.control.accept_commands()
 
@@ -81,15 +80,11 @@ class Response:
         if runbook is None:
             return
 
-        if self.experiment.stop_early and in_recovery_phase and not self.is_over:
-            self._stop_early_if_due(runbook)
+        if self._early_stop and in_recovery_phase and not self.is_over:
+            self.is_over = self._early_stop.poll()
 
         judge_recovery = in_recovery_phase and self._watches_recovery
-        judgement = None
-        if judge_recovery or runbook.awaited_links:
-            judgement = self.judge.poll(runbook.awaited_links, judge_recovery=judge_recovery)
-        if judgement:
-            runbook.fired_at_s.update(judgement.fired)
+        judgement = self._poll_judge(runbook, judge_recovery=judge_recovery)
 
         self._start_due_steps(runbook)
         if self.experiment.hold:
@@ -114,7 +109,17 @@ class Response:
     def _watches_recovery(self) -> bool:
         return self.experiment.recovery_ends_early or self.experiment.hold
 
-    # Starting actions
+    def _poll_judge(self, runbook: RunbookProgress, *, judge_recovery: bool) -> Judgement | None:
+        """Return a new judgement, if one is needed and ready, and tell the runbook of its links."""
+        if not judge_recovery and not runbook.awaited_links:
+            return None
+
+        judgement = self.judge.poll(runbook.awaited_links, judge_recovery=judge_recovery)
+        if judgement:
+            runbook.fired_at_s.update(judgement.fired)
+        return judgement
+
+    # Following the runbook
 
     def _start_due_steps(self, runbook: RunbookProgress) -> None:
         for index in runbook.pending:
@@ -122,7 +127,7 @@ class Response:
             due_s = runbook.due_at_s(index)
             if due_s is None or due_s > self.recorder.now_s():
                 continue
-            if step.action in self.actions.in_place:  # The step waits until that one is undone.
+            if step.action in self.actions.in_place:  # It must be undone before it starts again.
                 continue
 
             try:
@@ -141,6 +146,8 @@ class Response:
             error = LabError("read a reply", str(error))
         self.actions.record_failure(runbook.steps[index], index, error)
         runbook.failed_at_s[index] = self.recorder.now_s()
+
+    # Carrying out the user's commands
 
     def _execute(self, command: OperatorCommand) -> str:
         """Carry out a command of the user, and return the reply."""
@@ -178,47 +185,7 @@ class Response:
             return f"{action.action} has met a problem, and the lab keeps trying: {problem}"
         return f"{action.action} has started."
 
-    # Ending early
-
-    def _stop_early_if_due(self, runbook: RunbookProgress) -> None:
-        if self.experiment.expected.links:
-            self._stop_at_s = self._stop_at_s or self._poll_for_stop_time_s(runbook)
-            self.is_over = self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
-            state = "stopped early, because the expected links have fired"
-        else:
-            self.is_over = self._poll_for_calm(runbook.origin_s)
-            state = "stopped early, because the platform is calm"
-
-        if self.is_over:
-            reason_code = ReasonCode.STOPPED_EARLY.value
-            self.recorder.record("recovery", sync=True, state=state, reason_code=reason_code)
-
-    def _poll_for_stop_time_s(self, runbook: RunbookProgress) -> float | None:
-        """Return when a run that expects links may stop, or None if that is not known yet."""
-        expected = set(self.experiment.expected.links)
-
-        # A link is judged only until it fires, because judging takes CPU from the nodes.
-        judgement = self.judge.poll(expected - runbook.fired_at_s.keys(), judge_recovery=False)
-        if judgement is None:
-            return None
-        runbook.fired_at_s.update(judgement.fired)
-
-        have_all_fired = expected <= runbook.fired_at_s.keys()
-        # The run must also last long enough to show whether the platform stays down (metastable).
-        if judgement.metastable_decided_at_s is None or not have_all_fired:
-            return None
-        last_fired_s = max(runbook.fired_at_s[link] for link in expected)
-        return max(judgement.metastable_decided_at_s, last_fired_s + WATCH_AFTER_LAST_LINK_S)
-
-    def _poll_for_calm(self, origin_s: float) -> bool:
-        """Return whether the recovery has lasted `recovery_s_min`, and the platform is calm."""
-        recovery_begin_s = origin_s + self.experiment.outage_s + self.experiment.flood_s
-        earliest_end_s = recovery_begin_s + (self.experiment.recovery_s_min or 0)
-        if self.recorder.now_s() < earliest_end_s:
-            return False
-
-        judgement = self.judge.poll((), judge_recovery=False, judge_calm=True)
-        return judgement is not None and judgement.is_calm
+    # Watching the recovery
 
     def _record_recovery_change(self, judgement: Judgement) -> None:
         """Record when a held run recovers or relapses. Its user decides when it ends."""

@@ -17,27 +17,23 @@ from lab.core.errors import Aborted
 from lab.core.files import write_atomically
 from lab.core.paths import STATE
 from lab.core.progress import Progress
-from lab.core.requests import requests_for_history
 from lab.experiments.experiment import Experiment
 from lab.faults.operator_action import BlockingQueries, Targets
 from lab.history.history import Observer
-from lab.runner import cpu_limits
 from lab.runner.actions import ActionRunner
 from lab.runner.control import ControlServer
 from lab.runner.folder import EXPERIMENT_FILE, make_folder, write_experiment
-from lab.runner.life_cycle import LifeCycle, RunOutcome, Status
+from lab.runner.life_cycle import LifeCycle, RunOutcome
 from lab.runner.link_judge import LinkJudge
 from lab.runner.phases import Phases
 from lab.runner.quota import QuotaRunner
+from lab.runner.recorded_load import RecordedLoad
 from lab.runner.response import Response
 from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
 from lab.runner.world import World
-
-_FACTS_OF_CORRECTION = ("fidelity", "real_time_differences")
-"""The sizing of the nodes' CPU may *correct* the experiment for this machine. The history then gets
-a `correction` event with these entries of `World.facts`."""
+from lab.runner.wrap_up import wrap_up
 
 
 class RunView(Protocol):
@@ -56,7 +52,7 @@ class ExperimentRequest:
         command: the command line, for the history.
         git: the commit, and whether the checkout has changes.
         out: the run's folder, or None for `runs/UTC-name`.
-        state: the folder of the ledger and the lock.
+        state: the folder of the lab's lock file and its list of open faults.
     """
 
     experiment: Experiment
@@ -71,6 +67,7 @@ class RunContext:
     """Holds what a back end supplies for a run.
 
     Args:
+        watchdog: controls the process that heals the faults if this one dies.
         observers: get each event as it is written.
         sidecar_limit: is given if the sidecars' CPU limit must follow their measured use.
     """
@@ -117,7 +114,7 @@ def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcom
             context.watchdog.start()
             phases.run()
 
-        return life_cycle.run_and_heal(run, phases.heal, partial(_finish, phases, life_cycle))
+        return life_cycle.run_and_heal(run, phases.heal, partial(wrap_up, phases, life_cycle))
 
 
 def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: LifeCycle) -> Phases:
@@ -137,6 +134,7 @@ def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: L
     recorder = life_cycle.recorder
     load = world.load_generator(folder)
 
+    # An operator's action can shed the queries to Consul only if the load generator allows that.
     queries = load if isinstance(load, BlockingQueries) else None
     targets = Targets(world.cluster, queries, workload.watches)
     actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
@@ -157,7 +155,7 @@ def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: L
         steady_check=steady_check,
         injector=injector,
         response=response,
-        load=load,
+        load=RecordedLoad(load, recorder),
         check_for_abort=life_cycle.check_for_abort,
         record_correction=partial(_record_correction, life_cycle, world),
         quota=quota,
@@ -189,28 +187,12 @@ def _record_start(
 
 
 def _record_correction(life_cycle: LifeCycle, world: World, experiment: Experiment) -> None:
-    """Store an experiment that the sizing has corrected, in the history's header and the folder."""
-    facts = {name: value for name, value in world.facts().items() if name in _FACTS_OF_CORRECTION}
+    """Store the experiment again, after the run has adapted it to the speed of this machine."""
+    # These facts of the history's header depend on the experiment.
+    outdated = ("fidelity", "real_time_differences")
+    facts = {name: value for name, value in world.facts().items() if name in outdated}
     fields = experiment.model_dump(mode="json")
     life_cycle.recorder.record("correction", sync=True, experiment=fields, **facts)
 
     text = experiment.model_dump_json(indent=2) + "\n"
     write_atomically(life_cycle.folder / EXPERIMENT_FILE, text)
-
-
-def _finish(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
-    """Complete the history of a healed run, and remove its CPU limits and Kafka's quota."""
-    try:
-        problems = phases.finish_recording(life_cycle.folder, completed=status == "completed")
-        requests = requests_for_history(life_cycle.folder)
-        if requests is not None:
-            phases.record_if_possible("requests", rows=requests)
-    finally:
-        # The CPU limits and the quota stay while the log lines are counted. The limits go first,
-        # because the end of the quota releases a flood of logs.
-        try:
-            cpu_limits.remove(phases.world.cluster, life_cycle.ledger)
-        finally:
-            if phases.quota:
-                phases.quota.remove()
-    return problems

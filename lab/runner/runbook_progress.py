@@ -3,9 +3,12 @@
 A *runbook* is the list of actions that an operator takes during a run. Each step starts `wait_s`
 after its *trigger*, which is one of these:
 
-* a *link*, which is a numbered step of the cascade, has *fired*, or been seen (`after_link`);
+* the samples have shown a *link*, a numbered step of the cascading failure (`after_link`);
 * an earlier action has started (`after_action`) or has ended (`after_end_of`);
 * by default, the previous step has started, or for the first step, the steady phase has ended.
+
+For example, a step with `after_link: 3` and `wait_s: 30` is due at 125 s if link 3 *fired*, or was
+first seen, at 95 s.
 """
 
 from collections.abc import Sequence

@@ -33,72 +33,6 @@ WATCH_RESTART_DELAY_S = 1.0
 """A failed watch restarts after this delay, so it does not spin while the API server is down."""
 
 
-class ProbeSampler:
-    """Takes samples from one probe. A sample has one reading for each series and target."""
-
-    def __init__(self, probe: Probe, recorder: Recorder, clock: Clock) -> None:
-        self.probe = probe
-        self._clock = clock
-        self._recorder = recorder
-        # If the probe raises, these pairs of series and target are recorded as missing.
-        self._known_series = [(probe.name, "")]
-
-    def sample(self, *, late: bool) -> None:
-        """Take one sample, and record each reading with the time at which the sample started."""
-        at_s = self._recorder.now_s()
-        at_monotonic_s = self._clock.now_s()
-        readings = self._read_probe()
-        took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
-
-        for reading in readings:
-            value, reason = _value_and_reason(reading)
-            fields: dict[str, Any] = {
-                "series": reading.series,
-                "target": reading.target,
-                "value": value,
-            }
-            if reading.step:
-                fields["step"] = reading.step
-
-            # A slow measurement may be handed out by a later sample. Its own start and end are then
-            # recorded too, converted from the monotonic clock to the run's.
-            if reading.span_s is not None and reading.span_s[0] < at_monotonic_s:
-                started_s, ended_s = reading.span_s
-                fields["started_s"] = round(at_s + started_s - at_monotonic_s, 4)
-                fields["ended_s"] = round(at_s + ended_s - at_monotonic_s, 4)
-
-            fields["probe"] = self.probe.name
-            fields["took_ms"] = took_ms
-            if reason is not None:
-                fields |= reason_fields(reason, reading.code)
-            if late:
-                fields["late"] = True
-            self._recorder.record("sample", at_s=at_s, **fields)
-
-    def _read_probe(self) -> Sequence[Reading]:
-        try:
-            readings = self.probe.sample()
-        except Exception as error:  # noqa: BLE001  # A probe that raises loses only its samples.
-            reason = f"the probe raised {type(error).__name__}: {error}"[:300]
-            return [
-                Reading(series, target, None, reason, code=ReasonCode.PROBE_FAILED)
-                for series, target in self._known_series
-            ]
-
-        if readings:
-            self._known_series = [(reading.series, reading.target) for reading in readings]
-        return readings
-
-
-def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:
-    """Return a reading's value, and why it is missing. NaN and infinity count as missing."""
-    if reading.value is None:
-        return None, reading.reason or "the probe gave no reason"
-    if not math.isfinite(reading.value):
-        return None, f"not a number: {reading.value}"
-    return float(reading.value), reading.reason
-
-
 @dataclass(frozen=True, slots=True)
 class _Worker:
     thread: threading.Thread
@@ -172,31 +106,105 @@ class Sampling:
 
         while True:
             due_s = first_tick_s + tick * probe.interval_s
-            if not self._sleep_unless_stopped(due_s):
+            self._sleep_until(due_s)
+            if self._stop.is_set():
                 return
 
-            delay_s = self._clock.now_s() - due_s
-            is_late = delay_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s
+            is_late = self._clock.now_s() - due_s > LATE_AFTER_INTERVAL_SHARE * probe.interval_s
             try:
                 sampler.sample(late=is_late)
             except Aborted:  # The history cannot be written, which the runner's thread reports.
                 return
 
-            # If several ticks have passed during a slow sample, only the last one is made up for.
+            # If the sample of tick 3 lasts until after tick 6, then 4 and 5 are skipped.
             last_passed_tick = math.floor((self._clock.now_s() - first_tick_s) / probe.interval_s)
-            skipped = max(0, last_passed_tick - tick - 1)
-            with self._counts_lock:
-                self.samples += 1 + skipped
-                self.samples_late += skipped
-                if is_late:
-                    self.samples_late += 1
-            tick += 1 + skipped
+            next_tick = max(tick + 1, last_passed_tick)
+            self._count_sample(is_late=is_late, skipped=next_tick - tick - 1)
+            tick = next_tick
 
-    def _sleep_unless_stopped(self, due_s: float) -> bool:
-        """Sleep until `due_s` and return True, or return False as soon as the run is over."""
-        while not self._stop.is_set():
-            remaining_s = due_s - self._clock.now_s()
-            if remaining_s <= 0:
-                return True
+    def _count_sample(self, *, is_late: bool, skipped: int) -> None:
+        with self._counts_lock:
+            self.samples += 1 + skipped
+            self.samples_late += skipped
+            if is_late:
+                self.samples_late += 1
+
+    def _sleep_until(self, due_s: float) -> None:
+        """Sleep until `due_s`, but wake up early if the sampling is stopped."""
+        while not self._stop.is_set() and (remaining_s := due_s - self._clock.now_s()) > 0:
             self._clock.sleep(min(remaining_s, STOP_CHECK_INTERVAL_S))
-        return False
+
+
+class ProbeSampler:
+    """Takes samples from one probe. A sample has one reading for each series and target."""
+
+    def __init__(self, probe: Probe, recorder: Recorder, clock: Clock) -> None:
+        self.probe = probe
+        self._clock = clock
+        self._recorder = recorder
+        # If the probe raises, these pairs of series and target are recorded as missing.
+        self._known_series = [(probe.name, "")]
+
+    def sample(self, *, late: bool) -> None:
+        """Take one sample, and record each reading with the time at which the sample started."""
+        at_s = self._recorder.now_s()
+        at_monotonic_s = self._clock.now_s()
+        readings = self._read_probe()
+        took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
+
+        for reading in readings:
+            value, reason = _value_and_reason(reading)
+            fields: dict[str, Any] = {
+                "series": reading.series,
+                "target": reading.target,
+                "value": value,
+            }
+            if reading.step:
+                fields["step"] = reading.step
+            fields |= _background_times(reading, at_s, at_monotonic_s)
+            fields |= {"probe": self.probe.name, "took_ms": took_ms}
+            if reason is not None:
+                fields |= reason_fields(reason, reading.code)
+            if late:
+                fields["late"] = True
+            self._recorder.record("sample", at_s=at_s, **fields)
+
+    def _read_probe(self) -> Sequence[Reading]:
+        try:
+            readings = self.probe.sample()
+        except Exception as error:  # noqa: BLE001  # A probe that raises loses only its samples.
+            reason = f"the probe raised {type(error).__name__}: {error}"[:300]
+            return [
+                Reading(series, target, None, reason, code=ReasonCode.PROBE_FAILED)
+                for series, target in self._known_series
+            ]
+
+        if readings:
+            self._known_series = [(reading.series, reading.target) for reading in readings]
+        return readings
+
+
+def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:
+    """Return a reading's value, and why it is missing. NaN and infinity count as missing."""
+    if reading.value is None:
+        return None, reading.reason or "the probe gave no reason"
+    if not math.isfinite(reading.value):
+        return None, f"not a number: {reading.value}"
+    return float(reading.value), reading.reason
+
+
+def _background_times(reading: Reading, at_s: float, at_monotonic_s: float) -> dict[str, float]:
+    """Return the start and end of a slow measurement that began before the sample that reports it.
+
+    The sample started at `at_s` on the run's clock, which is `at_monotonic_s` on the reading's.
+    """
+    if reading.span_s is None:
+        return {}
+    started_s, ended_s = reading.span_s
+    if started_s >= at_monotonic_s:
+        return {}
+
+    return {
+        "started_s": round(at_s + started_s - at_monotonic_s, 4),
+        "ended_s": round(at_s + ended_s - at_monotonic_s, 4),
+    }

@@ -1,7 +1,8 @@
 """Carries out the fix `sidecar-limit` on kind, which puts a CPU limit on the logging sidecars.
 
-The fix's kustomize component starts the sidecars with a fixed limit. The run *lifts* that limit out
-of the way, measures their use under the steady load, and resizes the pods in place to twice that.
+The fix's kustomize component starts the sidecars with a fixed limit. The run first raises that
+limit, so that it can measure what the sidecars use under the steady load. It then resizes the pods
+in place to twice that use: sidecars that use 12 millicores get a limit of 24m.
 
 Unlike a fault, the limit needs no undo, because it belongs to pods that the next run replaces.
 """
@@ -36,7 +37,7 @@ MILLICORES_MIN = 10
 """The kubelet raises a lower limit to this one, the kernel's minimum of 1 ms in each 100 ms."""
 
 MEASURE_S = 30.0
-"""The measurement covers three flushes of Filebeat."""
+"""Filebeat sends its buffered lines three times within this period."""
 
 RESIZE_TIMEOUT_S = 90.0
 """A kubelet reports a resize within seconds, or at the latest when it next syncs the pod."""
@@ -51,12 +52,28 @@ class MeasuredLimit(NamedTuple):
     limit_cores: float
 
 
+class _WorkloadPod(NamedTuple):
+    """Holds a pod as the API server has returned it, with an open client for its cluster."""
+
+    cluster: PlatformCluster
+    kube: Kube
+    body: Object
+
+    @property
+    def sidecar_spec(self) -> Object:
+        return _find_sidecar(self.body["spec"]["containers"])
+
+    @property
+    def sidecar_status(self) -> Object:
+        return _find_sidecar(self.body["status"].get("containerStatuses", ()))
+
+
 def has_measured_limit(experiment: Experiment) -> bool:
     """Return whether a run of the experiment measures its sidecars and resizes their limit."""
     fix_folder = (project() / FIXES["sidecar-limit"].component).resolve()
     used_folders = (resolve_in_project(component).resolve() for component in experiment.components)
 
-    # Kubernetes cannot resize a pod that has a request of its own, which "honest" gives it.
+    # With "honest" CPU requests, the pod as a whole has a request, and Kubernetes cannot resize it.
     return fix_folder in used_folders and experiment.kubernetes.cpu_requests != "honest"
 
 
@@ -64,6 +81,7 @@ class SidecarLimit:
     """Sets the limit of the workload's sidecars in some clusters.
 
     Call `lift` before the load starts, and `set` once logs arrive, which takes up to `setup_s`.
+    Both raise a `LabError` if the pods cannot be resized.
     """
 
     setup_s = WARM_UP_S_MAX + MEASURE_S + RESIZE_TIMEOUT_S
@@ -76,11 +94,8 @@ class SidecarLimit:
         """Raise the component's limit so far that it does not hide what the sidecars need.
 
         Return False, and change nothing, if the sidecars have another limit than the component's.
-
-        Raises:
-            LabError: the pods were not resized.
         """
-        limits = {_cpu_limit(_sidecar_spec(pod)) for _, _, pod in self._workload_pods()}
+        limits = {_cpu_limit(pod.sidecar_spec) for pod in self._workload_pods()}
         if limits != {COMPONENT_LIMIT}:
             return False
 
@@ -88,11 +103,7 @@ class SidecarLimit:
         return True
 
     def set(self, wait: Callable[[float], None]) -> MeasuredLimit:
-        """Measure the sidecars under the steady load, and limit them. `wait` sleeps for seconds.
-
-        Raises:
-            LabError: no sidecar kept running, or the pods were not resized.
-        """
+        """Measure the sidecars under the steady load, and limit them. `wait` sleeps for seconds."""
         wait(WARM_UP_S_MAX)
         use_cores = self._measure_use_cores(wait)
 
@@ -117,25 +128,25 @@ class SidecarLimit:
     def _read_cpu_s(self) -> dict[str, float]:
         """Return the CPU time that each running sidecar has used, by its container's id."""
         cpu_s_by_id = {}
-        for cluster, _, pod in self._workload_pods():
+        for pod in self._workload_pods():
             # Kubernetes reports the id as "containerd://ID".
-            _, _, container_id = _sidecar_status(pod).get("containerID", "").rpartition("//")
+            _, _, container_id = pod.sidecar_status.get("containerID", "").rpartition("//")
             if not container_id:
                 continue
 
-            usages = cluster.nodes.cgroup_usage(pod["spec"]["nodeName"], [container_id])
-            for name, (cpu_s, _, _) in usages.items():
+            usages = pod.cluster.nodes.cgroup_usage(pod.body["spec"]["nodeName"], [container_id])
+            for name, (cpu_s, _memory_bytes, _disk_bytes) in usages.items():
                 cpu_s_by_id[name] = cpu_s
         return cpu_s_by_id
 
     def _resize(self, millicores: int) -> None:
         """Give all sidecars this limit, and wait until their kubelets report it."""
         limit = f"{millicores}m"
-        for _, kube, pod in self._workload_pods():
-            _sidecar_spec(pod)["resources"]["limits"]["cpu"] = limit
+        for pod in self._workload_pods():
+            pod.sidecar_spec["resources"]["limits"]["cpu"] = limit
             # A merge patch replaces the whole list, so it has the other containers too.
-            patch = {"spec": {"containers": pod["spec"]["containers"]}}
-            kube.merge(f"{PODS}/{pod['metadata']['name']}/resize", patch)
+            patch = {"spec": {"containers": pod.body["spec"]["containers"]}}
+            pod.kube.merge(f"{PODS}/{pod.body['metadata']['name']}/resize", patch)
 
         check = partial(self._describe_pending_resize, limit)
         problem = poll(self._clock, check, RESIZE_TIMEOUT_S, POLL_S)
@@ -146,29 +157,20 @@ class SidecarLimit:
 
     def _describe_pending_resize(self, limit: str) -> str | None:
         """Name a sidecar whose kubelet does not report the limit yet, or return None."""
-        reported_limits = {
-            pod["metadata"]["name"]: _cpu_limit(_sidecar_status(pod)) or "none"
-            for _, _, pod in self._workload_pods()
+        reported_by_pod = {
+            pod.body["metadata"]["name"]: _cpu_limit(pod.sidecar_status)
+            for pod in self._workload_pods()
         }
-        for pod_name, reported in reported_limits.items():
+        for pod_name, reported in reported_by_pod.items():
             if reported != limit:
-                return f"the sidecar of {pod_name} has {reported}"
+                return f"the sidecar of {pod_name} has {reported or 'none'}"
         return None
 
-    def _workload_pods(self) -> Iterator[tuple[PlatformCluster, Kube, Object]]:
-        """Yield each pod together with its cluster, and an open client for that cluster."""
+    def _workload_pods(self) -> Iterator[_WorkloadPod]:
         for cluster in self._clusters:
             with closing(cluster.kube()) as kube:
-                for pod in kube.pods(label_selector("app")):
-                    yield cluster, kube, pod
-
-
-def _sidecar_spec(pod: Object) -> Object:
-    return _find_sidecar(pod["spec"]["containers"])
-
-
-def _sidecar_status(pod: Object) -> Object:
-    return _find_sidecar(pod["status"].get("containerStatuses", ()))
+                for body in kube.pods(label_selector("app")):
+                    yield _WorkloadPod(cluster, kube, body)
 
 
 def _find_sidecar(containers: Sequence[Object]) -> Object:

@@ -7,6 +7,7 @@ servers hold the *blocking queries* (requests that wait for a change) that the e
 
 import threading
 from collections import deque
+from typing import NamedTuple
 
 from lab.core.errors import Aborted
 from lab.history.history import Event
@@ -25,13 +26,16 @@ QUERIES_AGE_S_MAX = 30.0
 
 _SAMPLES_KEPT_PER_SOURCE = 600
 
-_Source = tuple[str, str]
-"""A source of samples is a *series* (what is measured) and its *target* (where it is measured)."""
 
-_NODES_NOT_READY = ("nodes_not_ready", "cluster")
-_PODS_RUNNING = ("pods_running", "lab")
-_CONSUL_READS = ("consul_read_ms", "servers")
-_OPEN_QUERIES = ("consul_open_queries", "servers")
+class _Source(NamedTuple):
+    series: str  # what is measured
+    target: str  # where it is measured
+
+
+_NODES_NOT_READY = _Source("nodes_not_ready", "cluster")
+_PODS_RUNNING = _Source("pods_running", "lab")
+_CONSUL_READS = _Source("consul_read_ms", "servers")
+_OPEN_QUERIES = _Source("consul_open_queries", "servers")
 
 
 class SteadyStateCheck:
@@ -62,34 +66,25 @@ class SteadyStateCheck:
         if event.kind != "sample":
             return
 
-        source = (event["series"], event["target"])
+        source = _Source(event["series"], event["target"])
         if source in self._samples:
             with self._lock:
                 self._samples[source].append(event)
 
     def violations(self, now_s: float, windows: int = 1) -> list[str]:
-        """Return a phrase for each thing that was not steady in the last `windows` windows."""
+        """Return what was not steady in the last `windows` windows.
+
+        For example: `["pods_running[lab] was 49, must be 50"]`.
+        """
         age_s_max = windows * self._window_s
-        violations = []
-
-        for source, wanted in ((_NODES_NOT_READY, 0), (_PODS_RUNNING, self._pods)):
-            series, target = source
-            values = self._recent_values(source, now_s, age_s_max)
-            wrong_values = [value for value in values if value != wanted]
-            if not values:
-                violations.append(f"{series}[{target}] was not measured")
-            elif wrong_values:
-                violations.append(
-                    f"{series}[{target}] was {wrong_values[-1]:g}, must be {wanted:g}"
-                )
-
+        problems = [
+            self._describe_wrong_value(_NODES_NOT_READY, 0, now_s, age_s_max),
+            self._describe_wrong_value(_PODS_RUNNING, self._pods, now_s, age_s_max),
+        ]
         if self._has_consul and not self._recent_values(_CONSUL_READS, now_s, age_s_max):
-            violations.append("the Consul servers did not answer a read")
-
-        missing_queries = self._describe_missing_queries(now_s)
-        if missing_queries:
-            violations.append(missing_queries)
-        return violations
+            problems.append("the Consul servers did not answer a read")
+        problems.append(self._describe_missing_queries(now_s))
+        return [problem for problem in problems if problem]
 
     def failure(self, now_s: float) -> Aborted:
         """Return the error of a run that gives up waiting for its steady state."""
@@ -106,6 +101,19 @@ class SteadyStateCheck:
 
         cause = "; ".join(self.violations(now_s))
         return Aborted("reach a steady state before the fault", cause, advice)
+
+    def _describe_wrong_value(
+        self, source: _Source, wanted: int, now_s: float, age_s_max: float
+    ) -> str | None:
+        name = f"{source.series}[{source.target}]"
+        values = self._recent_values(source, now_s, age_s_max)
+        if not values:
+            return f"{name} was not measured"
+
+        for value in reversed(values):
+            if value != wanted:
+                return f"{name} was {value:g}, must be {wanted:g}"
+        return None
 
     def _describe_missing_queries(self, now_s: float) -> str | None:
         if not self._queries:
@@ -127,7 +135,6 @@ class SteadyStateCheck:
     def _recent_values(self, source: _Source, now_s: float, age_s_max: float) -> list[float]:
         """Return the values of the samples up to this age, oldest first, without missing ones."""
         with self._lock:
-            recent = [
-                sample for sample in self._samples[source] if now_s - sample.at_s <= age_s_max
-            ]
+            samples = self._samples[source]
+            recent = [sample for sample in samples if now_s - sample.at_s <= age_s_max]
         return [sample["value"] for sample in recent if sample["value"] is not None]

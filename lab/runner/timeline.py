@@ -22,7 +22,7 @@ HOLD_S_MAX = 3600.0
 forgotten run does not fill the disk."""
 
 _ORDER_AT_SAME_TIME = (
-    "backlog end",  # The lines are counted just before Kafka returns.
+    "backlog end",  # The written log lines are counted just before Kafka returns.
     "heal",  # Kafka is back before the flood phase begins.
     "begin-phase",  # A phase begins before its faults.
     "backlog pause",  # The lines are also counted just before Kafka's pause.
@@ -41,8 +41,7 @@ class TimelineStep:
     Args:
         at_s: the seconds after the steady phase.
         action: what to do. "flood" starts a synthetic log burst, and "steady-load" ends it.
-        name: the phase for "begin-phase", a state of `lab.runner.backlog_writer` for "backlog", and
-            otherwise the step's name in the history.
+        name: what the history calls the step, such as "outage", "pause-broker" or "write".
         fault: for "inject" and "heal", the index of the fault or remedy in `Experiment.actions`.
         waits_for: the indexes of the faults whose running injections and heals must finish first.
     """
@@ -86,7 +85,7 @@ def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
 def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
     steps = []
     for number, action in enumerate(experiment.actions):
-        # `actions` has the faults first, and then the *remedies*, which are fixes at a fixed time.
+        # The faults come first. The rest are *remedies*: fixes that are applied at a fixed time.
         is_fault = number < len(experiment.faults)
         heal_name = "release" if is_fault else "remedy-over"
         steps.append(TimelineStep(action.inject_at_s, "inject", action.name, fault=number))
@@ -95,7 +94,7 @@ def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
 
 
 def _backlog_steps(experiment: Experiment) -> list[TimelineStep]:
-    """Return the steps of a *time-lapse*, which writes a long outage's logs in a short one."""
+    """Return the steps that make the pods write the logs of a long outage during a short one."""
     time_lapse = experiment.time_lapse
     if not time_lapse:
         return []
@@ -115,16 +114,17 @@ def next_step(
 ) -> TimelineStep | None:
     """Return which of the remaining steps to take next, or None if all must wait for now.
 
-    `is_changing` tells whether the fault with this index is just being injected or healed.
+    This is the first step, unless that waits for a fault that is just being injected or healed, as
+    `is_changing` tells. Then only a later injection or heal of another fault may overtake it. For
+    example, a slow pause of Kafka holds up the writing of the backlog, but not a `kill-pod`.
     """
     first = steps[0]
     if not any(is_changing(number) for number in first.waits_for):
         return first
 
-    # While the first step waits for its faults, a later injection or heal of another fault may go
-    # ahead. All other steps keep their order, as do those that are due at the same time.
     for step in steps:
         if step.fault is not None and step.fault not in first.waits_for:
+            # Steps that are due at the same time keep their order.
             return step if step.at_s > first.at_s else None
     return None
 

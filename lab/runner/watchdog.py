@@ -1,11 +1,11 @@
-"""The watchdog: a process that heals the ledger's open faults if the runner is killed or stuck.
+"""The watchdog: a process that heals a run's faults if the runner is killed or stuck.
 
-The *ledger* is the file that lists those faults. `lab.runner.watchdog_client` starts this module,
-and writes to its standard input: `l` when the ledger has changed, and `e` when the run is over. If
-the input ends without `e`, the runner has died. An overdue fault shows that the runner is stuck.
+A file, the *ledger*, lists the open faults, each with a deadline. The runner starts this module
+(`lab.runner.watchdog_client`), and holds its standard input open. The watchdog heals all faults:
 
-The runner *gives up* on an injection or heal that never returns. The watchdog leaves such an entry
-to `lab heal` and to the next run, because the change may take effect after the watchdog has exited.
+* when a fault is past its deadline, which means that the runner is stuck;
+* when the input ends, which means that the runner has died;
+* when the runner sends `e` to say that the run is over. Usually nothing is left to heal then.
 """
 
 import contextlib
@@ -66,22 +66,16 @@ class Healer:
             if not message:
                 log_event(self.state, "the runner died")
                 return self._heal_before_exit(has_runner_died=True)
-            # Any other message only wakes the loop, which then reads the ledger again.
             if _RUN_ENDED in message:
                 return self._heal_before_exit(has_runner_died=False)
-
-    def heal(self) -> bool:
-        """Heal all open faults, retrying for `HEAL_TIMEOUT_S`. Return whether all are healed."""
-        problem = poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S)
-        return problem is None
+            # Any other message says that the ledger has changed, which the next round reads.
 
     def _heal_if_overdue(self) -> float:
         """Heal all faults if any is past its deadline. Return the seconds until the next check."""
         entries = self._entries_to_heal()
         times_left_s = [entry.heal_by_s - self.clock.now_s() for entry in entries]
-        wait_s = min([LEDGER_CHECK_INTERVAL_S, *times_left_s])
-        if wait_s > 0:
-            return wait_s
+        if all(left_s > 0 for left_s in times_left_s):
+            return min([LEDGER_CHECK_INTERVAL_S, *times_left_s])
 
         log_event(self.state, "overdue", faults=[entry.id for entry in entries])
         self.heal()
@@ -96,8 +90,10 @@ class Healer:
             log_event(self.state, "done")
         return 0
 
-    def _entries_to_heal(self) -> list[LedgerEntry]:
-        return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
+    def heal(self) -> bool:
+        """Heal all open faults, retrying for `HEAL_TIMEOUT_S`. Return whether all are healed."""
+        problem = poll(self.clock, self._try_healing, HEAL_TIMEOUT_S, RETRY_INTERVAL_S)
+        return problem is None
 
     def _try_healing(self) -> str | None:
         """Heal until the ledger is empty. Return None then, or else why a heal failed."""
@@ -114,6 +110,11 @@ class Healer:
                 return problem
         return None
 
+    def _entries_to_heal(self) -> list[LedgerEntry]:
+        # The runner gives up on an injection that hangs. Its entry stays open for `lab heal` or the
+        # next run, because the fault may still take effect after the watchdog has exited.
+        return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
+
 
 def log_event(state: Path, what: str, **fields: Any) -> None:
     """Add a line to `watchdog.jsonl` in the folder `state`. A failed write stops no healing."""
@@ -126,7 +127,7 @@ def log_event(state: Path, what: str, **fields: Any) -> None:
 
 
 def main(cluster: str, ledger: str, state: str, *arguments: str) -> int:
-    """Import what healing needs, print `ready`, and watch. See `WatchdogSpec` for the arguments."""
+    """Print `ready` and watch. `cluster` is the `module:function` that connects to the cluster."""
     # The watchdog must outlive a signal that ends the runner.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)

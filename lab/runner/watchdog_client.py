@@ -1,7 +1,8 @@
-"""The runner's side of `lab.runner.watchdog`: starts that process, notifies it and ends it.
+"""Starts, notifies and ends the *watchdog*, a process that heals the faults of a run that dies.
 
-The watchdog runs in its own session. When the runner dies for any reason, the kernel closes the
-watchdog's standard input, and the watchdog heals the open faults.
+The watchdog (`lab.runner.watchdog`) reads the open faults from a file, the *ledger*. It runs in its
+own session. When the runner dies for any reason, the kernel closes the watchdog's standard input,
+which tells the watchdog to heal.
 """
 
 import os
@@ -16,7 +17,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Aborted
 
 READY_TIMEOUT_S = 30.0
-"""Importing the clients takes 1 to 2 s, and up to ten times as long on a busy machine."""
+"""The watchdog's imports take 1 to 2 s, and up to ten times as long on a busy machine."""
 
 EXIT_TIMEOUT_S = 5.0
 
@@ -29,7 +30,7 @@ class WatchdogSpec:
     """Holds the command-line arguments of the watchdog.
 
     Args:
-        cluster: the `module:function` that opens the cluster, given `arguments`.
+        cluster: the `module:function` that connects to the cluster when called with `arguments`.
         state: the folder for the watchdog's log, `watchdog.jsonl`.
     """
 
@@ -42,7 +43,7 @@ class WatchdogSpec:
 KIND_WATCHDOG = WatchdogSpec(
     "lab.clusters.kind.cluster:open_main", paths.FAULT_LEDGER_FILE, paths.STATE
 )
-"""This watchdog heals the lab's own cluster."""
+"""This watchdog heals the kind cluster that the lab creates on this machine."""
 
 
 class Watchdog:
@@ -68,28 +69,29 @@ class Watchdog:
         return self._process
 
     def ensure_ready(self) -> None:
-        """Wait until the watchdog is ready, and restart it if it has died.
+        """Wait until the watchdog is ready, restarting it if it has died, or raise a `LabError`."""
+        process = self.start()
+        if self._is_ready:
+            return
 
-        Raises:
-            LabError: the watchdog does not become ready, so nothing may be injected.
-        """
-        output = self.start().output
-
-        deadline_s = self._clock.now_s() + READY_TIMEOUT_S
-        while not self._is_ready and self._clock.now_s() < deadline_s:
-            # Each wait is short, because a signal to another thread does not interrupt it.
-            readable, _, _ = select([output], [], [], 1.0)
-            if readable:
-                self._is_ready = os.read(output.fileno(), 100).startswith(b"ready")
-                break
-
-        if not self._is_ready:
+        if not self._await_output(process).startswith(b"ready"):
             log_file = self._spec.state / "watchdog.jsonl"
             cause = f"it is not ready; see {log_file}"
             raise Aborted("start the watchdog", cause, "lab doctor; then run again")
+        self._is_ready = True
+
+    def _await_output(self, process: ChildProcess) -> bytes:
+        """Return what the process prints first. That is empty if it exits or takes too long."""
+        deadline_s = self._clock.now_s() + READY_TIMEOUT_S
+        while self._clock.now_s() < deadline_s:
+            # Each wait is short, because a signal to another thread does not interrupt it.
+            readable, _, _ = select([process.output], [], [], 1.0)
+            if readable:
+                return os.read(process.output.fileno(), 100)
+        return b""
 
     def ledger_changed(self) -> None:
-        """Make the watchdog reread the *ledger*, the file of open faults and their deadlines."""
+        """Make the watchdog reread the open faults and their deadlines."""
         if self._process is not None:
             self._process.send(_LEDGER_CHANGED)
 

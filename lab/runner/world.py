@@ -23,7 +23,7 @@ class World(Protocol):
 
     @property
     def sizing(self) -> NodeSizing | None:
-        """Return what sets the nodes' *caps* (CPU quotas), or None if the nodes get no caps."""
+        """Return the object that caps the nodes' CPU, or None if the nodes get no caps."""
 
     def prepare_machine(self) -> Experiment | None:
         """Prepare the images. Return the experiment as adapted to this machine, or None if it fits.
@@ -36,7 +36,7 @@ class World(Protocol):
         """
 
     def facts(self) -> dict[str, Any]:
-        """Return the facts for the history's header: host, versions, CPU caps and fidelity."""
+        """Return the facts for the history's header, such as the host, versions and CPU caps."""
 
     def load_generator(self, folder: Path) -> LoadGenerator:
         """Return the load generator, which writes its log into the run's `folder`.
@@ -59,11 +59,11 @@ class World(Protocol):
         """Return the measurements that report changes by themselves, after `reset`."""
 
     def logs_arrive(self, waited_s: float) -> bool:
-        """Return whether each shipper has delivered a line, `waited_s` after the load began.
+        """Return whether each log shipper has delivered a line, `waited_s` after the load began.
 
         Raises:
-            Aborted: a shipper has had enough time. The message has a sample of its records, or the
-                end of its log.
+            Aborted: a shipper has delivered nothing in time. The message has a sample of its
+                records, or the end of its log.
         """
 
     def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
@@ -73,4 +73,4 @@ class World(Protocol):
         """
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count where every log line went, once after the run, for the `accounting` event."""
+        """Count the log lines that were written, delivered and lost, once after the run."""

@@ -8,7 +8,7 @@ from lab.adapters.kafka import Broker
 from lab.core.nodes import Loop
 from lab.core.paths import project
 from lab.faults.pause_broker import PauseBroker
-from lab.runner.injector import undo_commands
+from lab.runner.injection import undo_commands
 from tests.support.fakes import FakeClock, FakeCluster, eventually
 
 

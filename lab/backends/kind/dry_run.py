@@ -32,7 +32,8 @@ from lab.platform.cluster import PlatformCluster
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
-from lab.runner.injector import WATCHDOG_GRACE_S, undo_commands
+from lab.runner.injection import undo_commands
+from lab.runner.injector import WATCHDOG_GRACE_S
 from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
 from lab.sizing.corrections import needs_calibration
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment

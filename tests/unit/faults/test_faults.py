@@ -15,7 +15,7 @@ from lab.core.ledger import Ledger, LedgerEntry
 from lab.faults.fault import Fault
 from lab.faults.table import FAULTS
 from lab.runner.heal import heal_open_faults
-from lab.runner.injector import undo_commands
+from lab.runner.injection import undo_commands
 from tests.support.fakes import FakeAgent, FakeClock, FakeCluster
 
 PROGRAMS = """

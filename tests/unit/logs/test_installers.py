@@ -21,7 +21,7 @@ from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import HttpDestination
 from lab.logs.destinations.http_servers.plan import plan_servers
 from lab.logs.destinations.servers import PORTS, SERVERS
-from lab.runner.injector import undo_commands
+from lab.runner.injection import undo_commands
 from tests.support.fakes import FakeAgent, FakeClock, FakeCluster, FakeProgress
 from tests.support.loopback_servers import shipper
 

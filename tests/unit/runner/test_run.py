@@ -82,7 +82,11 @@ class Harness:
 
 @pytest.fixture
 def harness(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Harness:
-    for limit in ("heal.HEAL_TIMEOUT_S", "injector.ACTIVE_TIMEOUT_S", "injector.EFFECT_TIMEOUT_S"):
+    for limit in (
+        "heal.HEAL_TIMEOUT_S",
+        "injection.ACTIVE_TIMEOUT_S",
+        "injection.EFFECT_TIMEOUT_S",
+    ):
         monkeypatch.setattr(f"lab.runner.{limit}", 0)  # The fake cluster answers at once.
     return Harness(tmp_path)
 
@@ -574,7 +578,7 @@ def test_waiting_for_the_effect_of_one_fault_delays_no_other(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first effect shows only once the second fault is injected, so a runner that waits for it never sees it."""
-    monkeypatch.setattr("lab.runner.injector.FIRST_LOOK_S", 30)
+    monkeypatch.setattr("lab.runner.injection.FIRST_LOOK_S", 30)
     second_is_injected = threading.Event()
     harness.at("fault", second_is_injected.set, fault="kill-agents", change="injected")
     harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)

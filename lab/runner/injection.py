@@ -1,0 +1,233 @@
+"""Takes one fault from its injection to its heal, and records each state in the run's history.
+
+    open -> injected -> witnessed (its effect was seen) -> healed -> closed (in the ledger)
+
+The *ledger* is the file from which any process can heal the faults of a run that has died.
+`lab.runner.injector` writes the fault to it first, and decides when and in which thread each of
+these steps runs.
+"""
+
+from contextlib import suppress
+from copy import copy
+from dataclasses import dataclass, field
+from typing import Any
+
+from lab.core.cluster import Cluster
+from lab.core.errors import Aborted, LabError
+from lab.core.ledger import Ledger, LedgerEntry
+from lab.core.polling import poll
+from lab.faults.fault import Action, Fault
+from lab.history.recorder import Recorder
+from lab.runner.effect_check import EffectCheck
+from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
+
+ACTIVE_TIMEOUT_S = 5.0
+"""A fault must become active within this time. Even a busy machine needs only milliseconds."""
+
+EFFECT_TIMEOUT_S = 30.0
+"""The verdict is unknown unless a fault's effect is seen within this time and before its heal. On
+two busy cores, Kubernetes can take more than 10 s to create the first pod of a redeployment."""
+
+FIRST_LOOK_S = 2.0
+"""The planned heal of a very short fault waits this long for the first check of its effect."""
+
+POLL_INTERVAL_S = 0.05
+
+
+@dataclass(frozen=True, slots=True)
+class _PlannedHit:
+    """Schedules a *hit*: one of the times at which a fault such as `kill-pod` acts on pods."""
+
+    index: int  # in `Action.hit_times_s`
+    due_s: float
+
+
+@dataclass(slots=True, eq=False)
+class Injection:
+    """Injects and heals one fault. Except for `abandon`, one thread at a time may use it.
+
+    Args:
+        number: the index of the fault in the experiment.
+        planned_heal_s: when the run means to heal the fault, on the monotonic clock.
+        last_event: is recorded as the cause of the fault's next event.
+    """
+
+    number: int
+    fault: Action
+    entry: LedgerEntry
+    planned_heal_s: float
+    last_event: int
+    cluster: Cluster
+    ledger: Ledger
+    recorder: Recorder
+
+    is_closed: bool = False
+    _has_begun: bool = False
+    _planned_hits: list[_PlannedHit] = field(default_factory=list)
+    _effect_check: EffectCheck | None = None
+
+    @property
+    def awaits_effect(self) -> bool:
+        return self._effect_check is not None
+
+    @property
+    def is_hit_due(self) -> bool:
+        hits = self._planned_hits
+        return bool(hits) and hits[0].due_s <= self.cluster.clock.now_s()
+
+    def register_undo(self, entry: LedgerEntry) -> None:
+        """Give the node agent the commands that undo the fault at the entry's deadline."""
+        fault = self.fault
+        if not isinstance(fault, Fault):  # It is a planned fix, which the node agent does not undo.
+            return
+
+        try:
+            undo_after_s = entry.heal_by_s - self.cluster.clock.now_s()
+            commands = undo_commands(fault, self.cluster)
+            self.cluster.nodes.register_undo(entry.id, commands, undo_after_s)
+        except LabError as error:
+            raise Aborted(
+                f"register the undo commands of {fault.name} with the node agent",
+                f"{error.tried}: {error.cause}; nothing was injected",
+                "lab doctor; then run again",
+            ) from error
+
+    def inject(self) -> None:
+        """Inject the fault, wait until it is active, and start to check for its effect."""
+        self._has_begun = True
+        fault = self.fault
+        clock = self.cluster.clock
+
+        fields = fault.history_fields(self.cluster.app_nodes)
+        self._record("open", blast_radius=fault.blast_radius, **fields)
+        fault.inject(self.cluster)
+
+        problem = poll(clock, self._why_not_active, ACTIVE_TIMEOUT_S, POLL_INTERVAL_S)
+        if problem:
+            cause = f"the fault was applied but is not active: {problem}"
+            advice = "lab doctor; then run again"
+            raise Aborted(f"inject {fault.name} on {fault.target}", cause, advice)
+        self._record("injected")
+
+        for index, after_s in enumerate(fault.hit_times_s):
+            self._planned_hits.append(_PlannedHit(index, due_s=clock.now_s() + after_s))
+        if self.is_hit_due:
+            self.make_next_hit()
+
+        deadline_s = min(clock.now_s() + EFFECT_TIMEOUT_S, self.planned_heal_s)
+        self._effect_check = EffectCheck(fault, self.cluster, deadline_s)
+        self.check_effect()
+
+    def _why_not_active(self) -> str | None:
+        # An error does not end the wait, because the fault itself may cause it.
+        try:
+            is_active = self.fault.is_active(self.cluster)
+        except LabError as error:
+            return f"the last check failed: {error.tried}: {error.cause}"
+        except ValueError as error:  # A busy Docker daemon can lose a program's output.
+            return f"the last check had no usable answer: {error}"
+        return None if is_active else f"timed out after {ACTIVE_TIMEOUT_S:g} s"
+
+    def make_next_hit(self) -> None:
+        hit = self._planned_hits.pop(0)
+        began_s = self.recorder.now_s()
+        pods = self.fault.hit_pods(self.cluster, hit.index)
+        self._record("hit", at_s=began_s, pods=list(pods))
+
+    def check_effect(self, wait_s: float = 0.0) -> None:
+        """Record the fault's effect if it has become visible, or stop looking at the deadline."""
+        if self._effect_check is None:
+            return
+
+        result = self._effect_check.poll(wait_s)
+        if result != "pending":
+            self._effect_check = None
+        if result == "seen":
+            self._record("witnessed")
+
+    def await_effect(self) -> None:
+        self.check_effect(FIRST_LOOK_S)
+        while self.awaits_effect:
+            self.cluster.clock.sleep(POLL_INTERVAL_S)
+            self.check_effect(FIRST_LOOK_S)
+
+    def heal(self, cause: int | None) -> HealFailure | None:
+        """Heal the fault and close it in the ledger. Return the failure, if any.
+
+        `cause` is the event of the step that planned this heal, or None during a clean-up.
+        """
+        if self._has_begun:  # Otherwise only the ledger has changed.
+            if cause is not None:
+                self._await_first_effect_check()
+                self.last_event = cause
+            self._effect_check = None
+
+            measurement = self._measure()
+            if failure := heal_entry(self.entry, self.cluster):
+                return failure
+            self._record("healed", **measurement)
+
+        if failure := close_ledger_entry(self.ledger, self.entry):
+            return failure
+
+        if self._has_begun:
+            self._record("closed")
+        self.is_closed = True
+        return None
+
+    def _await_first_effect_check(self) -> None:
+        if self._effect_check and self._effect_check.finished_attempts == 0:
+            self.check_effect(FIRST_LOOK_S)
+
+    def _measure(self) -> dict[str, Any]:
+        """Return fields for the `healed` event: what the fault measured, or why it could not."""
+        try:
+            figures = self.fault.measure(self.cluster)
+        except LabError as error:
+            return {"problem": error.cause}
+        except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
+            return {"problem": f"{type(error).__name__}: {error}"}
+        return {"measured": figures} if figures else {}
+
+    def abandon(self, heal_by_s: float) -> None:
+        """Undo a fault whose injection or heal hangs in another thread, as far as that is possible.
+
+        That thread may still change the cluster after the run. So the fault gets a second entry in
+        the ledger, which stays open for `lab heal`. Errors are ignored, since the run fails anyway.
+        """
+        second_entry = self.entry.as_given_up(heal_by_s)
+        with suppress(OSError):
+            self.ledger.open(second_entry)
+        with suppress(Aborted):
+            self.register_undo(second_entry)
+        with suppress(Exception):
+            self.fault.heal(self.cluster)
+
+    def _record(self, change: str, **details: Any) -> None:
+        fields: dict[str, Any] = {
+            "fault": self.fault.name,
+            "target": self.fault.target,
+            "change": change,
+            "number": self.number,
+            **details,
+        }
+        cause = self.last_event
+        try:
+            self.last_event = self.recorder.record("fault", cause=cause, sync=True, **fields)
+        except LabError:
+            # A history that cannot be written must not stop the healing.
+            if change not in {"healed", "closed"}:
+                raise
+
+
+def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
+    """Return the node agent's commands that undo a fault.
+
+    They are found by running the fault's `heal` on a copy of the cluster that only records them.
+    """
+    commands: list[dict[str, Any]] = []
+    recording_cluster = copy(cluster)
+    recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+
+    fault.heal(recording_cluster)
+    return commands
