@@ -49,9 +49,9 @@ def _create_default_folder(name: str, runs: Path, clock: Clock) -> Path:
         folder = choose_folder(name, None, runs, clock)
         try:
             folder.mkdir(parents=True)
-        except FileExistsError:
-            continue  # Another run has just taken this name.
         except OSError as error:
+            if isinstance(error, FileExistsError) and runs.is_dir():
+                continue  # Another run has just taken this name.
             raise _unwritable_error(folder, error) from error
         return folder
 

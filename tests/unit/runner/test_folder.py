@@ -39,6 +39,16 @@ def test_a_run_that_loses_the_race_for_a_folder_takes_the_next(
     assert (tmp_path / "taken").is_dir()
 
 
+def test_a_broken_link_in_place_of_the_runs_folder_is_refused(tmp_path: Path) -> None:
+    runs = tmp_path / "runs"
+    runs.symlink_to(tmp_path / "unmounted")
+    with (
+        pytest.raises(Refused, match="File exists"),
+        run_folder("cascade", None, runs, FakeClock()),
+    ):
+        pass
+
+
 @pytest.mark.parametrize("out", [None, "named"])
 def test_a_refused_run_leaves_no_folder(tmp_path: Path, out: str | None) -> None:
     with (
