@@ -1,8 +1,13 @@
 """Parses the syntax of Grafana Alloy, as far as `relabeling.py` needs it.
 
-A config consists of blocks, `kind "label" { ... }`, which hold attributes, `name = value`, and
-other blocks. The parser collects tokens until a line break or a brace outside of any brackets ends
-the statement. It never fails, and it evaluates only literal values.
+A config consists of blocks, which hold attributes and other blocks:
+
+    discovery.kubernetes "pods" {
+        role = "pod"
+        namespaces { names = ["shop"] }
+    }
+
+The parser never fails, and it evaluates only strings and lists of strings.
 """
 
 import re
@@ -14,7 +19,11 @@ from lab.logs.formats.text import NESTING_MAX, Text, TextFile
 
 COMPUTED = "${computed}"
 """This stands for a value that is not a literal, and that only Alloy can compute."""
-_TOKEN = re.compile(r'(?s)//[^\n]*|/\*.*?\*/|"(?:[^"\\\n]|\\.)*"|`[^`]*`|[\w.]+|\n|\S')
+_TOKEN = re.compile(
+    r"(?s)//[^\n]*|/\*.*?\*/"  # a comment
+    r'|"(?:[^"\\\n]|\\.)*"|`[^`]*`'  # a string
+    r"|[\w.]+|\n|\S"  # a name, a line break, or any other character
+)
 
 
 @dataclass(slots=True)
@@ -41,8 +50,8 @@ class Block:
 def parse_into(root: Block, file: TextFile) -> None:
     """Add the blocks of a file to `root`."""
     stack = [root]
-    statement: list[Text] = []
-    open_brackets = 0
+    statement: list[Text] = []  # These tokens wait for the line break or brace that ends them.
+    open_brackets = 0  # A value in brackets can have several lines.
     for word in _tokens(file):
         is_attribute = statement[1:2] == ["="]
         is_header = bool(statement) and not is_attribute
@@ -55,7 +64,8 @@ def parse_into(root: Block, file: TextFile) -> None:
             statement = []
         elif word in ("\n", "}") and not open_brackets:
             if is_attribute:
-                stack[-1].attributes[statement[0]] = statement[2:]
+                name, _, *value = statement
+                stack[-1].attributes[name] = value
             if word == "}" and len(stack) > 1:
                 stack.pop()
             statement = []
@@ -83,11 +93,13 @@ def _depth_after(word: str, depth: int) -> int:
 
 def _literal_or_computed(tokens: Sequence[Text]) -> Any:
     items = [word for word in tokens if word not in ("[", ",", "]")]
-    if not all(len(item) > 1 and item[0] in '"`' for item in items):
+    has_only_strings = all(len(item) > 1 and item.startswith(('"', "`")) for item in items)
+    if not has_only_strings:
         return COMPUTED
 
     texts = [_unquote(item) for item in items]
-    return texts[0] if len(tokens) == len(texts) == 1 else texts
+    is_single_string = len(tokens) == len(texts) == 1
+    return texts[0] if is_single_string else texts
 
 
 def _unquote(string: Text) -> Text:

@@ -40,7 +40,7 @@ DEFAULT_HINTS_INPUT = {
 _HOME = "/usr/share/filebeat"
 _DROPPING_PROCESSORS = ("drop_event", "rate_limit")
 _TLS_KEYS = ("certificate_authorities", "certificate", "key")
-_IMAGE_BEFORE_9 = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")
+_IMAGE_BEFORE_9 = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")  # An example is filebeat:8.17.0.
 _FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
 """A preset of the Elasticsearch output overrides the queue's flush time-out."""
 _KEY_DOTS_MAX = 5
@@ -59,7 +59,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     tree = section(root.plain())
     _read_outputs(reader, tree)
 
-    inputs = list(filter(_is_enabled_input, _find_inputs(reader, root["filebeat"])))
+    inputs = list(filter(_is_enabled_input, _load_inputs(reader, root["filebeat"])))
     root.below(INPUTS).children = dict(enumerate(setting for setting, _ in inputs))
     for setting, namespace in inputs:
         _read_input(reader, section(setting.plain()), namespace)
@@ -67,9 +67,9 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
 
     _read_state_folders(reader, tree)
     flush_timeout = section(tree, "queue", "mem", "flush").get("timeout")
-    reader.record_flush_delay(reader.seconds(flush_timeout, 10.0))
+    reader.settings.add_flush_delay(reader.seconds(flush_timeout, default=10.0))
     if _is_enabled(reader, section(tree, "http"), default=False):
-        reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), 5066)
+        reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), default=5066)
     return root
 
 
@@ -91,7 +91,7 @@ def _is_enabled(reader: Reader, settings: dict[str, Any], *, default: bool = Tru
 
 
 def _expand_builtins(raw: Any, config_folder: str = _HOME) -> Text:
-    """Expand Filebeat's own variables. A field of a discovered container becomes `*`."""
+    """Expand Filebeat's own variables. A field such as ${data.kubernetes.pod.uid} becomes `*`."""
     text = str(raw).replace("${path.config}", config_folder).replace("${path.home}", _HOME)
     return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
 
@@ -114,8 +114,8 @@ def _is_enabled_input(candidate: _Input) -> bool:
     return bool(setting.children) and setting["enabled"].flag(default=True)
 
 
-def _find_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
-    """Yield all inputs, also those that are turned off."""
+def _load_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
+    """Yield all inputs, also those that are turned off. Record the providers and modules."""
     inline = filebeat["inputs"]
     yield from map(_Input, inline if isinstance(inline.value, list) else [inline])
 
@@ -194,7 +194,7 @@ def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> Non
     excluded = (scanner if kind == "filestream" else settings).get("exclude_files")
     symlinks = scanner.get("symlinks", settings.get("symlinks"))
 
-    discovery_s = reader.seconds(interval, 10.0)
+    discovery_s = reader.seconds(interval, default=10.0)
     filters = InputFilters(
         pod_fields=f"metadata.namespace={namespace}" if namespace else "",
         included_files=tuple(map(reader.value, listed(scanner.get("include_files")))),
@@ -206,57 +206,58 @@ def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> Non
 
     for key in settings:
         if key in ("include_lines", "exclude_lines"):
-            reader.record_filter(f"setting {key}", key)
+            reader.settings.add_filter(f"setting {key}", key)
     _read_processors(reader, settings.get("processors"))
 
 
 def _read_processors(reader: Reader, processors: Any, *, is_conditional: bool = False) -> None:
+    """Read a list of processors. `is_conditional` says that it is a branch of an `if`."""
     for processor in sections(processors):
         for name, settings in processor.items():
             if name in ("then", "else"):
                 _read_processors(reader, settings, is_conditional=True)
             elif name != "if":
-                _read_processor(reader, name, settings, is_conditional=is_conditional)
+                reader.settings.components.add(f"processors.{name}")
+                if name in _DROPPING_PROCESSORS:
+                    _read_dropping_processor(reader, name, settings, is_conditional=is_conditional)
+                elif name == "script":
+                    _require_script_files(reader, section(settings))
 
 
-def _read_processor(reader: Reader, name: str, raw: Any, *, is_conditional: bool) -> None:
-    reader.settings.components.add(f"processors.{name}")
+def _read_dropping_processor(reader: Reader, name: str, raw: Any, *, is_conditional: bool) -> None:
     settings = section(raw)
+    keeps = None
+    if name == "drop_event" and not is_conditional:
+        keeps = condition_test(settings.get("when")).negated()
+    reader.settings.add_filter(f"processor {name}", name, raw, keeps=keeps)
 
-    if name in _DROPPING_PROCESSORS:
-        keeps = None
-        if name == "drop_event" and not is_conditional:
-            keeps = condition_test(settings.get("when")).negated()
-        reader.record_filter(f"processor {name}", name, raw, keeps=keeps)
+    # A limit looks like "1000/m".
+    lines, _, unit = reader.value(settings.get("limit"), role="tuning").partition("/")
+    window_s = reader.seconds(f"1{unit.strip()}", default=0.0)
+    reader.settings.add_rate_limit(reader.number(lines, default=0.0), window_s)
 
-        # A limit looks like "1000/m".
-        lines, _, unit = reader.value(settings.get("limit"), "tuning").partition("/")
-        reader.record_rate_limit(reader.number(lines, 0.0), reader.seconds(f"1{unit.strip()}", 0.0))
-    elif name == "script":
-        for file in listed(settings.get("file")) + listed(settings.get("files")):
-            reader.open(_expand_builtins(file), _HOME, parsed=False)
+
+def _require_script_files(reader: Reader, settings: dict[str, Any]) -> None:
+    for file in listed(settings.get("file")) + listed(settings.get("files")):
+        reader.open_verbatim(_expand_builtins(file), _HOME)
 
 
 def _read_outputs(reader: Reader, tree: dict[str, Any]) -> None:
     outputs = section(tree, "output")
     cloud = section(tree, "cloud")
+    if "id" in cloud and not outputs:  # A Cloud ID alone implies the output to Elasticsearch.
+        outputs = {Text("elasticsearch", where(cloud)): {}}
 
-    def add_http_output(name: Text, settings: dict[str, Any]) -> None:
-        read = partial(_http_output, reader, name, settings, cloud)
-        http.add_http_output(reader, name, settings, read)
-
-    for name in outputs:
+    for key in outputs:
+        name = Text(key, where(key))
         settings = section(outputs, name)
         if not _is_enabled(reader, settings):
             continue
         if name == "kafka":
             _read_kafka_output(reader, name, settings)
         else:
-            add_http_output(Text(name, where(name)), settings)
-
-    # A Cloud ID alone implies the output to Elasticsearch.
-    if "id" in cloud and not outputs:
-        add_http_output(Text("elasticsearch", where(cloud)), {})
+            read = partial(_http_output, reader, name, settings, cloud)
+            http.add_http_output(reader, name, settings, read)
 
 
 def _http_output(
@@ -270,7 +271,7 @@ def _http_output(
         kind="opensearch",
         urls=settings.get("hosts"),
         port=9200,
-        tls=reader.value(settings.get("protocol"), "tuning") == "https",
+        tls=reader.value(settings.get("protocol"), role="tuning") == "https",
         user=settings.get("username"),
         password=settings.get("password"),
         headers=http.header_pairs(settings.get("headers")),
@@ -279,14 +280,14 @@ def _http_output(
     if _is_enabled(reader, tls):
         output.tls_files = tls_settings(tls, *_TLS_KEYS)
 
-    if api_key := reader.value(settings.get("api_key"), "password"):
+    if api_key := reader.value(settings.get("api_key"), role="password"):
         http.record_secrets(reader, api_key, api_key.partition(":")[2])
         # Filebeat documents only ID:KEY, so the header for another value is unknown.
         if ":" in api_key:
             output.token = ("ApiKey", http.in_base64(api_key))
 
-    preset = reader.value(settings.get("preset"), "tuning")
-    flush_s = reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), 0.0)
+    preset = reader.value(settings.get("preset"), role="tuning")
+    flush_s = reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), default=0.0)
     output.flush_s = _FLUSH_S_BY_PRESET.get(preset, flush_s)
     output.retry_pause_s = 300.0 if preset == "scale" else _backoff_s(reader, settings)
     return output
@@ -310,7 +311,7 @@ def _refuse_unsupported(
 
 
 def _backoff_s(reader: Reader, settings: dict[str, Any]) -> float:
-    return reader.seconds(section(settings, "backoff").get("max"), 60.0)
+    return reader.seconds(section(settings, "backoff").get("max"), default=60.0)
 
 
 def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> None:
@@ -318,7 +319,9 @@ def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> N
         raise kafka.unsupported_login(settings["kerberos"], "Kerberos")
 
     rule_topics = [rule.get("topic") for rule in sections(settings.get("topics"))]
-    raw_topics = listed(settings.get("topic")) + rule_topics or [Text("", where(name))]
+    raw_topics = listed(settings.get("topic")) + rule_topics
+    if not raw_topics:
+        raw_topics = [Text("", where(name))]  # `add_output` refuses an empty topic.
     output = kafka.KafkaOutput(
         place=name,
         brokers=settings.get("hosts"),
@@ -327,10 +330,10 @@ def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> N
         password=settings.get("password"),
         acks=settings.get("required_acks", "1"),
     )
-    reader.record_retry_pause(_backoff_s(reader, settings))
+    reader.settings.add_retry_pause(_backoff_s(reader, settings))
 
     mechanism = section(settings, "sasl").get("mechanism")
-    if output.user or reader.value(mechanism, "mechanism").upper().startswith(("OAUTH", "AWS")):
+    if output.user or _needs_no_user(reader.value(mechanism, role="mechanism")):
         output.mechanism = mechanism or "PLAIN"
     tls = section(settings, "ssl")
     if tls and _is_enabled(reader, tls):
@@ -339,18 +342,24 @@ def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> N
     kafka.add_output(reader, output)
 
     default_version = "1.0.0" if _IMAGE_BEFORE_9.search(reader.image) else ""
-    version = reader.value(settings.get("version"), "tuning", default_version)
+    version = reader.value(settings.get("version"), role="tuning", default=default_version)
     kafka.warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
+
+
+def _needs_no_user(mechanism: str) -> bool:
+    return mechanism.upper().startswith(("OAUTH", "AWS"))
 
 
 FILEBEAT = Format(
     name="filebeat",
     title="Filebeat",
     program_pattern=re.compile(r"filebeat"),
+    # A config has a top-level key such as `filebeat.inputs:` or `output.kafka:`.
     config_pattern=re.compile(
         r"(?m)^\s{0,2}\"?(?:filebeat(?:\.[\w.]+)?"
         r"|output\.(?:kafka|elasticsearch|logstash)[\w.]*)\"?:"
     ),
+    # A variable is ${NAME}, ${NAME:default} or ${NAME:?error}.
     variable_pattern=re.compile(r"\$\{(?P<name>[A-Za-z_]\w*)(?::\?[^}]*|:(?P<default>[^}]*))?\}"),
     config_options=("-c", "--c"),
     default_config=f"{_HOME}/filebeat.yml",

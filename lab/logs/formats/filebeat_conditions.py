@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches, undecidable
 from lab.logs.formats.text import listed, section, sections, strings
 
 _ANY_VALUE = ""  # The empty pattern is found in every text.
@@ -29,8 +29,8 @@ def condition_test(condition: Any) -> PodTest:
             for path, value in _leaves(operand):
                 tests.append(field_matches(path, _as_pattern(operator, value)))
         else:
-            tests.append(PodTest())  # The result is unknown.
-    return all_of(tests) if tests else PodTest()
+            tests.append(undecidable())
+    return all_of(tests) if tests else undecidable()
 
 
 def _as_pattern(operator: str, value: str) -> str:

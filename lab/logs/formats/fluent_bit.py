@@ -1,21 +1,22 @@
-"""Reads the configs of Fluent Bit, in the classic format and in YAML.
+"""Reads the inputs, filters and outputs of a Fluent Bit config into the reader's settings.
 
-Both formats are first turned into a flat list of *sections*, such as `[INPUT]` or an entry of
-`pipeline.inputs`, with the included files in their places. Each section is then read by its kind.
-An input gives its lines a *tag*, and an output's route is the pattern of tags in its `match`.
+`fluent_bit_syntax.py` parses the files into sections, such as `[INPUT]`. An input gives its lines a
+*tag*, and an output selects tags with a pattern such as `Match kube.*`. That pattern is the
+output's *route*. The default values in this module are those of Fluent Bit.
 """
 
 import math
 import posixpath
 import re
-from collections.abc import Iterator, Sequence
-from typing import Any, NamedTuple
+from collections.abc import Sequence
+from typing import Any
 
 from lab.logs.deployment import OutputKind
+from lab.logs.formats import fluent_bit_syntax as syntax
 from lab.logs.formats import http, kafka
 from lab.logs.formats.fluent_bit_indentation import check_indentation
 from lab.logs.formats.format import Format
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches, undecidable
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import (
     Text,
@@ -28,7 +29,6 @@ from lab.logs.formats.text import (
 )
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
-from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.topics import patterns_overlap
 
 LOCAL_OUTPUTS = ("stdout", "null", "file", "counter", "flowcounter", "prometheus_exporter")
@@ -44,34 +44,27 @@ _HTTP_OUTPUTS: dict[str, tuple[OutputKind, int]] = {
 _DOUBLINGS_MAX = 32  # This keeps a huge limit on retries from overflowing the pause.
 _TOKEN_SCHEMES = {"bearer_token": "Bearer", "splunk_token": "Splunk", "http_api_key": "ApiKey"}
 _DROPPING_FILTERS = ("grep", "throttle", "throttle_size", "sampling")
-_FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
-_REPEATABLE_KEYS = (*_FILE_KEYS, "header", "rule", "regex", "exclude")
-_PLUGIN_KINDS = ("input", "filter", "output")
-_YAML_SUFFIXES = (".yaml", ".yml")
-_LUA_DROP = re.compile(r"return\s+-1\b")
+_LUA_DROP = re.compile(r"return\s+-1\b")  # A Lua filter drops a line by returning -1.
 _LUA_VARIABLE_WITHOUT_DEFAULT = re.compile(r"os\.getenv\(\s*[\"'](\w+)[\"']\s*\)(?!\s*or\b)")
+"""This finds A in `os.getenv("A")`, but not in `os.getenv("A") or "default"`."""
 
-
-class _Section(NamedTuple):
-    """Holds a section's kind, such as `input` or `service`, and its place in the tree."""
-
-    kind: str
-    setting: Setting
-
-
-_PlainSections = Sequence[tuple[str, dict[str, Any]]]  # Each has a kind and its settings.
+_PlainSections = Sequence[tuple[str, dict[str, Any]]]
+"""These are kinds with their settings, such as ("input", {"name": "tail"})."""
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     """Fill the reader's settings, and return a tree of the service and all plugins."""
-    folder = posixpath.dirname(paths[-1])
-    root = Setting(Syntax(reader, lambda key: [snake_case(key)]), paths[-1])
-    all_sections = _merge_sections(root, list(_load_sections(root.syntax, paths[-1], folder)))
+    main_file = paths[-1]
+    folder = posixpath.dirname(main_file)
+    root = Setting(Syntax(reader, lambda key: [snake_case(key)]), main_file)
+    loaded = list(syntax.load_sections(root.syntax, main_file, folder))
+    all_sections = _plain_sections(loaded)
+    _add_to_tree(root, loaded)
     service = section(root["service"].plain())
 
     for kind, settings in all_sections:
         name = reader.value(settings.get("name"))
-        if kind in _PLUGIN_KINDS and not name:
+        if kind in syntax.PLUGIN_KINDS and not name:
             advice = "add the plugin's name, such as `name tail`"
             raise mistake(settings, f"this {kind} has no name", advice)
         if kind == "input":
@@ -85,111 +78,57 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
         _check_named_files(reader, settings, folder)
     reader.settings.lines_by_route = _lines_by_route(reader, all_sections)
     for parsers in reader.options("-R", "--parser"):
-        _check_parser_files(reader.open(parsers, parsed=False))
+        _check_parser_files(reader.open_verbatim(parsers))
 
-    reader.record_flush_delay(reader.seconds(service.get("flush"), 1.0))
+    reader.settings.add_flush_delay(reader.seconds(service.get("flush"), default=1.0))
     reader.record_state(folder=service.get("storage.path"))
     if reader.flag(service.get("http_server")):
-        reader.settings.metrics_port = reader.port(service.get("http_port"), 2020)
+        reader.settings.metrics_port = reader.port(service.get("http_port"), default=2020)
     return root
 
 
 def snake_case(key: str) -> str:
-    """Return the usual spelling of a key. Fluent Bit accepts any letter case, and camel case."""
+    """Return "mem_buf_limit" for "Mem_Buf_Limit" or "memBufLimit". Fluent Bit accepts them all."""
     return re.sub(r"(?<=[a-z])(?=[A-Z])", "_", key).lower()
 
 
-def _merge_sections(root: Setting, loaded: Sequence[_Section]) -> _PlainSections:
-    """Add sections to the tree, and return their plain settings. Processors count as filters."""
+def _plain_sections(loaded: Sequence[syntax.ParsedSection]) -> _PlainSections:
+    """Return the settings of each section. A plugin's processors follow it as filters."""
     plain_sections = []
     for kind, setting in loaded:
         plain_sections.append((kind, section(setting.plain())))
         processors = sections(setting["processors"]["logs"].plain())
         plain_sections += [("filter", processor) for processor in processors]
-
-        if kind == "service" and setting.exists:
-            root.children.setdefault(kind, setting).children.update(setting.children)
-        elif kind in _PLUGIN_KINDS:
-            plugins = root.below(f"{kind}s").children
-            plugins[len(plugins)] = setting
     return plain_sections
 
 
-def _load_sections(syntax: Syntax, name: Any, folder: str) -> Iterator[_Section]:
-    for file in syntax.reader.open(name, folder):
-        if file.path.endswith(_YAML_SUFFIXES):
-            yield from _parse_yaml(syntax, file)
-        else:
-            yield from _parse_classic(syntax, file, folder)
-
-
-def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[_Section]:
-    tree = Setting(syntax, file.path).load(yaml_config(file), file.path)
-    syntax.reader.defined.update(section(tree["env"].value))
-    for include in tree["includes"]:
-        yield from _load_sections(syntax, include.value, posixpath.dirname(file.path))
-
-    yield _Section("service", tree["service"])
-    for kind in _PLUGIN_KINDS:
-        for plugin in tree["pipeline"][f"{kind}s"]:
-            if isinstance(plugin.value, dict):
-                yield _Section(kind, plugin)
-
-
-def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[_Section]:
-    """Parse a file line by line. A header starts a section, and indented lines belong to it."""
-    parsed: list[_Section] = []
-    for line in file.lines():
-        key, value = split_first_word(line)
-        if key.upper() == "@INCLUDE":
-            parsed += _load_sections(syntax, Text(value, line.where), folder)
-        elif key.upper() == "@SET":
-            name, _, content = value.partition("=")
-            syntax.reader.defined[name.strip()] = Text(content.strip(), line.where)
-        elif header := re.fullmatch(r"\s*\[(\w+)\](\s*#.*)?", line):
-            parsed.append(_start_section(syntax, file, header[1].lower(), parsed))
-        elif not parsed or not line[0].isspace():
-            cause = "this line is neither a [SECTION] nor a setting that is indented below one"
-            raise mistake(line, cause, "indent it, or correct it")
-        elif not value:
-            advice = "write the key and the value on one line, with a space between them"
-            raise mistake(line, "this setting has no value", advice)
-        else:
-            _add_setting(parsed[-1].setting, key, Text(value, line.where))
-
-    check_indentation(file)
-    return parsed
-
-
-def _start_section(syntax: Syntax, file: TextFile, kind: str, earlier: list[_Section]) -> _Section:
-    """Return an empty section of a classic file, with the path that it would have in YAML."""
-    kinds_in_file = [parsed.kind for parsed in earlier if parsed.setting.file == file.path]
-    path = ("pipeline", f"{kind}s", kinds_in_file.count(kind)) if kind in _PLUGIN_KINDS else (kind,)
-    return _Section(kind, Setting(syntax, file.path).load({}, file.path, path))
-
-
-def _add_setting(parent: Setting, key: str, text: Text) -> None:
-    setting = parent.below(Text(key, text.where))
-    value = [*listed(setting.value), text] if key.lower() in _REPEATABLE_KEYS else text
-    setting.load(value, parent.file, (*parent.path, key))
+def _add_to_tree(root: Setting, loaded: Sequence[syntax.ParsedSection]) -> None:
+    """Merge all service sections into root["service"], and list plugins as in root["inputs"][0]."""
+    for kind, setting in loaded:
+        if kind == "service" and setting.exists:
+            service = root.children.setdefault("service", setting)
+            service.children.update(setting.children)
+        elif kind in syntax.PLUGIN_KINDS:
+            plugins = root.below(f"{kind}s").children
+            plugins[len(plugins)] = setting
 
 
 def _check_named_files(reader: Reader, settings: dict[str, Any], folder: str) -> None:
-    for key in _FILE_KEYS:
+    for key in syntax.FILE_KEYS:
         for name in listed(settings.get(key)):
-            files = reader.open(name, folder, parsed=False)
+            files = reader.open_verbatim(name, folder)
             if key == "parsers_file":
                 _check_parser_files(files)
 
 
 def _check_parser_files(files: Sequence[TextFile]) -> None:
     for file in files:
-        if not file.path.endswith(_YAML_SUFFIXES):
+        if not file.path.endswith(syntax.YAML_SUFFIXES):
             check_indentation(file)
 
 
 def _read_input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
-    if database := reader.value(settings.get("db"), "state"):
+    if database := reader.value(settings.get("db"), role="state"):
         for suffix in ("", "-wal", "-shm"):  # SQLite keeps the latest offsets in these files.
             reader.record_state(file=database + suffix)
 
@@ -200,9 +139,9 @@ def _read_input(reader: Reader, name: Text, settings: dict[str, Any]) -> None:
         advice = "add one, such as /var/log/containers/*.log"
         raise mistake(name, "the input tail has no path", advice)
 
-    patterns = reader.values(settings["path"], "logs")
+    patterns = reader.values(settings["path"], role="logs")
     excluded = reader.values(settings.get("exclude_path"))
-    discovery_s = reader.seconds(settings.get("refresh_interval"), 60.0)
+    discovery_s = reader.seconds(settings.get("refresh_interval"), default=60.0)
     reader.record_file_input(patterns, excluded, discovery_s)
 
 
@@ -210,22 +149,22 @@ def _read_filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
     name = reader.value(settings.get("name"))
     plugin = name.lower()
 
-    scripts = reader.open(settings["script"], folder, parsed=False) if "script" in settings else []
+    scripts = reader.open_verbatim(settings["script"], folder) if "script" in settings else []
     code = "\n".join([*(script.text for script in scripts), str(settings.get("code", ""))])
     for variable in _LUA_VARIABLE_WITHOUT_DEFAULT.findall(code):
-        # The look-up gives the variable a value if it is unset.
-        reader.variables.get(Text(variable, name.where), "", None)
+        reader.require_variable(Text(variable, name.where))
 
     if plugin in _DROPPING_FILTERS or _LUA_DROP.search(code):
         samples = plugin not in ("grep", "throttle", "throttle_size")
         keeps = _grep_keeps(reader, settings) if plugin == "grep" else None
-        reader.record_filter(f"filter {name}", name, [settings, code], samples=samples, keeps=keeps)
+        rule = [settings, code]
+        reader.settings.add_filter(f"filter {name}", name, rule, samples=samples, keeps=keeps)
 
     if plugin == "throttle":
-        intervals = reader.number(settings.get("window"), 5.0)
-        lines_per_interval = reader.number(settings.get("rate"), 1.0)
-        interval_s = reader.seconds(settings.get("interval"), 1.0)
-        reader.record_rate_limit(lines_per_interval * intervals, interval_s * intervals)
+        intervals = reader.number(settings.get("window"), default=5.0)
+        lines_per_interval = reader.number(settings.get("rate"), default=1.0)
+        interval_s = reader.seconds(settings.get("interval"), default=1.0)
+        reader.settings.add_rate_limit(lines_per_interval * intervals, interval_s * intervals)
 
 
 def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodTest:
@@ -245,12 +184,12 @@ def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodTest:
     # Without an operator, any rule after a `regex` makes the result unknown.
     rule_order = [key for key in settings if key in ("regex", "exclude")]
     if len(keep) > 1 or rule_order in ([], ["regex", "exclude"]):
-        return PodTest(fields=all_of([*keep, *drop]).fields)
+        return undecidable(all_of([*keep, *drop]).fields)
     return all_of([*keep, any_of(drop).negated()])
 
 
 def _lines_by_route(reader: Reader, all_sections: _PlainSections) -> dict[str, list[str]]:
-    """Return the tags that each route can get. An empty result means that any can get any line."""
+    """Return the tags that each route can get, or {} if a line can have several tags."""
     tails = []
     raw_rules = []
     for _, settings in all_sections:
@@ -261,15 +200,15 @@ def _lines_by_route(reader: Reader, all_sections: _PlainSections) -> dict[str, l
             raw_rules += listed(settings.get("rule"))
     rewrite_rules = [reader.value(rule) for rule in raw_rules]
 
-    # The last word of a rule says whether the line also keeps its old tag.
-    keep_flags = ("".join(rule.split()[-1:]) for rule in rewrite_rules)
     distinct_files = {(str(tail.get("path")), str(tail.get("exclude_path"))) for tail in tails}
-    if len(distinct_files) < len(tails) or any(map(reader.flag, keep_flags)):
+    reads_file_twice = len(distinct_files) < len(tails)
+    if reads_file_twice or any(_keeps_old_tag(reader, rule) for rule in rewrite_rules):
         return {}
 
     if rewrite_rules:
         tags = ["*"]
     else:
+        # A tag such as kube.<pod_name> gets its parts from the file's name.
         templates = (reader.value(tail.get("tag"), default="tail.*") for tail in tails)
         tags = [re.sub(r"<\w+>", "*", template) for template in templates]
 
@@ -279,6 +218,12 @@ def _lines_by_route(reader: Reader, all_sections: _PlainSections) -> dict[str, l
         gets_lines = any(patterns_overlap(route, tag) for tag in tags)
         lines_by_route[route] = [route] if gets_lines else []
     return lines_by_route
+
+
+def _keeps_old_tag(reader: Reader, rule: str) -> bool:
+    """Read the last word of a rule of rewrite_tag, which has the form KEY REGEX NEW_TAG KEEP."""
+    words = rule.split()
+    return bool(words) and reader.flag(words[-1])
 
 
 def _route(reader: Reader, output: dict[str, Any]) -> str:
@@ -292,7 +237,7 @@ def _read_output(
 ) -> None:
     if name == "kafka":
         _read_kafka_output(reader, name, settings)
-        reader.record_retry_pause(_retry_pause_s(reader, service, settings))
+        reader.settings.add_retry_pause(_retry_pause_s(reader, service, settings))
     elif name not in LOCAL_OUTPUTS:
         http.add_http_output(
             reader, name, settings, lambda: _http_output(reader, name, settings, service)
@@ -301,12 +246,13 @@ def _read_output(
 
 def _retry_pause_s(reader: Reader, service: dict[str, Any], output: dict[str, Any]) -> float:
     """Return the longest pause, which doubles with each retry up to a cap (src/flb_scheduler.c)."""
-    base_s = reader.seconds(service.get("scheduler.base"), 5.0)
-    cap_s = reader.seconds(service.get("scheduler.cap"), 2000.0)
-    if reader.value(output.get("retry_limit"), "tuning").lower() in ("no_limits", "false", "off"):
+    base_s = reader.seconds(service.get("scheduler.base"), default=5.0)
+    cap_s = reader.seconds(service.get("scheduler.cap"), default=2000.0)
+    limit = output.get("retry_limit")
+    if reader.value(limit, role="tuning").lower() in ("no_limits", "false", "off"):
         return cap_s
 
-    retries = reader.number(output.get("retry_limit"), 1.0)
+    retries = reader.number(limit, default=1.0)
     return min(cap_s, base_s * math.pow(2, min(retries, _DOUBLINGS_MAX)))
 
 
@@ -323,8 +269,8 @@ def _http_output(
             if not reader.flag(settings.get(key.lower())):
                 reader.settings.bulk_settings_off.append(Text(key, name.where))
 
-    host = reader.value(settings.get("host"), "host", "127.0.0.1")
-    port = reader.value(settings.get("port"), "port") or default_port
+    host = reader.value(settings.get("host"), role="host", default="127.0.0.1")
+    port = reader.value(settings.get("port"), role="port") or default_port
     output = http.HttpOutput(
         kind="otlp-grpc" if reader.flag(settings.get("grpc")) else kind,
         urls=Text(f"{host}:{port}", host.where or name.where),
@@ -370,7 +316,7 @@ def _read_kafka_output(reader: Reader, name: Text, settings: dict[str, Any]) -> 
     if reader.flag(settings.get("aws_msk_iam")) or "aws_msk_iam_cluster_arn" in settings:
         raise kafka.unsupported_login(name, "MSK IAM")
 
-    topics = reader.values(settings.get("topics"), "topic") or [Text("fluent-bit")]
+    topics = reader.values(settings.get("topics"), role="topic") or [Text("fluent-bit")]
     if "topic_key" in settings and reader.flag(settings.get("dynamic_topic")):
         topics.append(Text("*"))
     route = _route(reader, settings)

@@ -3,6 +3,7 @@
 A config is a tree of *directives* (see `fluentd_syntax.py`). Each `<source>` is an input, each
 `<match>` or `<store>` an output, and the setting `@type` names the plugin. The stores of one `copy`
 output get the same lines, so they share a *route*, which is that output's file and line.
+The default values in this module are those of Fluentd and its plugins.
 """
 
 import json
@@ -63,13 +64,13 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
 
 def _read_source(reader: Reader, plugin: Text, settings: dict[str, Any]) -> None:
     if plugin == "tail":
-        patterns = reader.values(settings.get("path"), "logs")
+        patterns = reader.values(settings.get("path"), role="logs")
         excluded = reader.values(settings.get("exclude_path"))
-        discovery_s = reader.seconds(settings.get("refresh_interval"), 60.0)
+        discovery_s = reader.seconds(settings.get("refresh_interval"), default=60.0)
         reader.record_file_input(patterns, excluded, discovery_s)
         reader.record_state(file=_state_path(reader, settings.get("pos_file")))
     elif plugin == "prometheus":
-        reader.settings.metrics_port = reader.port(settings.get("port"), 24231)
+        reader.settings.metrics_port = reader.port(settings.get("port"), default=24231)
     else:
         reader.settings.other_inputs.append(plugin)
 
@@ -78,15 +79,16 @@ def _read_filter(reader: Reader, plugin: Text, directive: Directive) -> None:
     rules = [rule.settings for rule in directive.descendants()]
     samples = plugin.startswith("sampling")
     keeps = _grep_keeps(directive) if plugin == "grep" else None
-    reader.record_filter(f"filter {plugin}", plugin, rules, samples=samples, keeps=keeps)
+    reader.settings.add_filter(f"filter {plugin}", plugin, rules, samples=samples, keeps=keeps)
 
     if plugin == "throttle":
-        lines = reader.number(directive.settings.get("group_bucket_limit"), 6000.0)
-        window_s = reader.seconds(directive.settings.get("group_bucket_period_s"), 60.0)
-        reader.record_rate_limit(lines, window_s)
+        lines = reader.number(directive.settings.get("group_bucket_limit"), default=6000.0)
+        window_s = reader.seconds(directive.settings.get("group_bucket_period_s"), default=60.0)
+        reader.settings.add_rate_limit(lines, window_s)
 
 
 def _grep_keeps(grep: Directive) -> PodTest:
+    """Return the test for the pods that pass each <regexp>, <exclude>, <and> and <or> of a grep."""
     tests = []
     for part in grep.children:
         rules = part.children if part.name in ("and", "or") else [part]
@@ -101,7 +103,7 @@ def _grep_keeps(grep: Directive) -> PodTest:
 
 def _rule_matches(rule: Directive) -> PodTest:
     pattern = str(rule.settings.get("pattern", ""))
-    if ruby_literal := re.fullmatch(r"/(.*)/(i?)", pattern):
+    if ruby_literal := re.fullmatch(r"/(.*)/(i?)", pattern):  # An example is /^shop$/i.
         body, ignores_case = ruby_literal.groups()
         pattern = f"(?i){body}" if ignores_case else body
     return field_matches(rule.settings.get("key", ""), pattern)
@@ -114,7 +116,8 @@ def _lines_by_route(directives: Sequence[Directive]) -> dict[str, list[str]]:
     """
     tails = [directive.settings for directive in directives if directive.plugin == "tail"]
     distinct_files = {(tail.get("path"), tail.get("exclude_path")) for tail in tails}
-    if len(distinct_files) < len(tails) or any(map(_sends_copy_on, directives)):
+    reads_file_twice = len(distinct_files) < len(tails)
+    if reads_file_twice or any(map(_sends_copy_on, directives)):
         return {}
 
     routes = [directive.name.where for directive in directives if directive.plugin == "copy"]
@@ -138,8 +141,11 @@ def _record_buffer_path(reader: Reader, raw: Text) -> None:
 
 
 def _state_path(reader: Reader, raw: Any) -> Text:
-    """Return a state path with `*` for each part that Ruby code computes."""
-    path = re.sub(r"#\{File\.join\(['\"]([^'\"]*)[^}]*\}", r"\1/*", reader.value(raw, "state"))
+    """Return a path with `*` for each part that Ruby code computes.
+
+    "/buffers/#{worker_id}" and "#{File.join('/buffers', name)}" both become "/buffers/*".
+    """
+    path = re.sub(r"#\{File\.join\(['\"]([^'\"]*)[^}]*\}", r"\1/*", reader.value(raw, role="state"))
     return Text(re.sub(r"#\{[^}]*\}", "*", path), where(raw))
 
 
@@ -151,17 +157,19 @@ def _read_output(reader: Reader, plugin: Text, directive: Directive, route: str)
 
     if plugin in _KAFKA_OUTPUTS:
         _read_kafka_output(reader, plugin, directive, route)
-    else:
-        settings = directive.child("server").settings | directive.settings
-        read = partial(_http_output, reader, plugin, directive, route)
-        if not http.add_http_output(reader, plugin, settings, read):
-            return
+        _read_buffer(reader, directive)
+        return
+
+    settings = directive.child("server").settings | directive.settings
+    read = partial(_http_output, reader, plugin, directive, route)
+    is_served = http.add_http_output(reader, plugin, settings, read)
+    if is_served:
         if plugin != "http" and reader.image == FLUENTD.image:
             reader.settings.warnings.append(
                 f"The image may lack the plugin {plugin} ({plugin.where}). "
                 "If so, give your own with --image."
             )
-    _read_buffer(reader, directive)
+        _read_buffer(reader, directive)
 
 
 def _read_buffer(reader: Reader, output: Directive) -> None:
@@ -172,26 +180,27 @@ def _read_buffer(reader: Reader, output: Directive) -> None:
         _record_buffer_path(reader, path)
 
     chunk_keys = re.split(r"[\s,]+", buffer.argument)
-    reader.record_flush_delay(_flush_delay_s(reader, options, chunks_by_time="time" in chunk_keys))
+    delay_s = _flush_delay_s(reader, options, chunks_by_time="time" in chunk_keys)
+    reader.settings.add_flush_delay(delay_s)
 
     if options.get("retry_type") == "periodic":
-        reader.record_retry_pause(reader.seconds(options.get("retry_wait"), 1.0))
+        reader.settings.add_retry_pause(reader.seconds(options.get("retry_wait"), default=1.0))
     else:
         longest_pause = options.get("retry_max_interval") or options.get("max_retry_wait")
-        reader.record_retry_pause(reader.seconds(longest_pause, math.inf))
+        reader.settings.add_retry_pause(reader.seconds(longest_pause, default=math.inf))
 
 
 def _flush_delay_s(reader: Reader, options: dict[str, Any], *, chunks_by_time: bool) -> float:
-    mode = reader.value(options.get("flush_mode"), "tuning", "default")
+    mode = reader.value(options.get("flush_mode"), role="tuning", default="default")
     if mode == "immediate":
         return 0.0
 
     # Chunks by time wait for the end of their period, unless the config asks for an interval.
     is_lazy = mode == "lazy" or (mode == "default" and "flush_interval" not in options)
     if chunks_by_time and is_lazy:
-        period_s = reader.seconds(options.get("timekey"), 0.0)
-        return period_s + reader.seconds(options.get("timekey_wait"), 600.0)
-    return reader.seconds(options.get("flush_interval"), 60.0)
+        period_s = reader.seconds(options.get("timekey"), default=0.0)
+        return period_s + reader.seconds(options.get("timekey_wait"), default=600.0)
+    return reader.seconds(options.get("flush_interval"), default=60.0)
 
 
 def _http_output(
@@ -235,14 +244,14 @@ def _bulk_output(reader: Reader, plugin: Text, directive: Directive) -> http.Htt
         kind="opensearch",
         urls=settings.get("hosts") or settings.get("host", "localhost"),
         url_role="host",
-        port=reader.port(reader.value(settings.get("port"), "port"), 9200),
-        tls=reader.value(settings.get("scheme"), "tuning") == "https",
+        port=reader.port(reader.value(settings.get("port"), role="port"), default=9200),
+        tls=reader.value(settings.get("scheme"), role="tuning") == "https",
         tls_files=tls_settings(settings, "ca_file", "client_cert", "client_key"),
     )
-    if api_key := reader.value(settings.get("api_key"), "password"):
+    if api_key := reader.value(settings.get("api_key"), role="password"):
         http.record_secrets(reader, api_key)
         output.token = ("ApiKey", http.in_base64(api_key))
-    if any("://" in reader.value(url, "host") for url in listed(output.urls)):
+    if any("://" in reader.value(url, role="host") for url in listed(output.urls)):
         output.port = None  # A whole URL without a port has that of its scheme.
     return output
 
@@ -252,8 +261,8 @@ def _splunk_output(reader: Reader, settings: dict[str, Any]) -> http.HttpOutput:
         kind="splunk",
         urls=settings.get("hec_host"),
         url_role="host",
-        port=reader.port(reader.value(settings.get("hec_port"), "port"), 8088),
-        tls=reader.value(settings.get("protocol"), "tuning") != "http",
+        port=reader.port(reader.value(settings.get("hec_port"), role="port"), default=8088),
+        tls=reader.value(settings.get("protocol"), role="tuning") != "http",
         tls_files=tls_settings(settings, "ca_file", "client_cert", "client_key"),
         token=("Splunk", settings.get("hec_token")),
     )
@@ -296,14 +305,14 @@ def _apply_security(reader: Reader, output: kafka.KafkaOutput, settings: dict[st
     if any(key.startswith(("aws_msk", "sasl_aws_msk")) for key in settings):
         raise kafka.unsupported_login(output.place, "MSK IAM")
 
-    if reader.value(output.user, "user"):
+    if reader.value(output.user, role="user"):
         output.mechanism = "PLAIN"
-        if scram := reader.value(settings.get("scram_mechanism"), "tuning"):
+        if scram := reader.value(settings.get("scram_mechanism"), role="tuning"):
             output.mechanism = Text(f"SCRAM-SHA-{scram.removeprefix('sha')}", scram.where)
 
-    ca = reader.values(settings.get("ssl_ca_cert"), "file")
-    certificate = reader.values(settings.get("ssl_client_cert"), "file")
-    key = reader.values(settings.get("ssl_client_cert_key"), "file")
+    ca = reader.values(settings.get("ssl_ca_cert"), role="file")
+    certificate = reader.values(settings.get("ssl_client_cert"), role="file")
+    key = reader.values(settings.get("ssl_client_cert_key"), role="file")
     output.tls_files = {"ca": ca, "certificate": certificate, "key": key}
     output.tls = bool(ca or certificate) or reader.flag(settings.get("ssl_ca_certs_from_system"))
 
@@ -331,7 +340,9 @@ FLUENTD = Format(
     # Variables are Ruby code: #{ENV['HOST'] || 'default'} or #{ENV.fetch('HOST', 'default')}.
     variable_pattern=re.compile(
         r"#\{ENV(?:\[|\.fetch\()['\"](?P<name>\w+)['\"][\])]?"
-        r"(?:\s*(?:\|\||,)\s*(?:nil|use_nil|use_default|['\"]?)(?P<default>[^'\"})]*)['\"]?\)?)?\}"
+        r"(?:\s*(?:\|\||,)\s*"  # A default follows || or a comma.
+        r"(?:nil|use_nil|use_default|['\"]?)"  # These three words give an empty default.
+        r"(?P<default>[^'\"})]*)['\"]?\)?)?\}"
     ),
     config_options=("-c", "--config"),
     default_config="/fluentd/etc/fluent.conf",

@@ -16,8 +16,10 @@ from lab.logs.formats.text import NESTING_MAX, Text, TextFile, mistake, split_fi
 _IMAGE_INPUTS = "/fluentd/etc/kubernetes.conf"
 """This file of the official DaemonSet image reads the pods' logs, and many configs include it."""
 _TAG = re.compile(r"\s*<(/?)(\w+)([^>]*)>\s*(?:#.*)?")
+"""This splits `<match kube.**>` or `</match>` into the slash, the name and the argument."""
 _QUOTED = re.compile(
-    r"\"(?P<double>(?:#\{[^{}]*\}|\\.|[^\"\\])*+)\"|'(?P<single>(?:\\.|[^'\\])*+)'"
+    r"\"(?P<double>(?:#\{[^{}]*\}|\\.|[^\"\\])*+)\""  # Ruby code may have quotes: "#{ENV["A"]}"
+    r"|'(?P<single>(?:\\.|[^'\\])*+)'"
 )
 
 

@@ -14,49 +14,32 @@ from lab.logs.formats.tree import Setting
 
 @dataclass(frozen=True, slots=True)
 class Format:
-    """Describes one program and its config format.
+    """Describes one program and its config format."""
 
-    Args:
-        name: the key in `FORMATS`, and the name of the lab's built-in (stock) shipper, if any.
-        title: the program's name in sentences.
-        program_pattern: matches the name of the program's image or command.
-        config_pattern: matches text that only this program's configs have.
-        variable_pattern: matches a variable in a config. The group `name` has the variable's name,
-            and `default` its default. Alternatives number their groups, as in `name2`.
-        config_options: the options that name a config file.
-        default_config: the path of the config file if no option names one.
-        read: reads the config files at the given paths into the reader's settings. It returns
-            their merged tree, or None if the lab cannot edit this format.
-        output_example: the shortest description of an output, for messages.
-        image: the image for a config file that comes alone, if there is no stock shipper.
-        arguments: the arguments for that image.
-        image_files: the files that the official image contains.
-        folder_options: the options that name a folder of config files.
-        config_variables: the variables that name config files.
-        folder_variable: the variable that names folders of config files.
-        base_options: the options that name the folder in which a relative config path starts.
-            The first one that is given counts.
-        working_folder_options: the options that change the working folder, in which the program
-            looks first for each file that a config names.
-    """
-
-    name: str
-    title: str
-    program_pattern: re.Pattern[str]
-    config_pattern: re.Pattern[str]
+    name: str  # This is the key in `FORMATS`, such as "fluent-bit".
+    title: str  # Sentences use this name, such as "Fluent Bit".
+    program_pattern: re.Pattern[str]  # This matches the name of the program's image or command.
+    config_pattern: re.Pattern[str]  # This matches text that only this program's configs have.
     variable_pattern: re.Pattern[str]
-    config_options: tuple[str, ...]
-    default_config: str
+    """This matches a variable such as ${HOST:-localhost}, with the groups `name` and `default`."""
     read: Callable[[Reader, Sequence[str]], Setting | None]
-    output_example: str
-    image: str = ""
+    """This parses the files at the given paths into the reader's settings. It returns their merged
+    tree, or None if the lab cannot edit this format."""
+    output_example: str  # An error suggests this if the config has no output that can be tested.
+
+    # How the program finds its config
+    default_config: str
+    config_options: tuple[str, ...]  # These options name a file, as --config does.
+    folder_options: tuple[str, ...] = ()  # These name a folder of files, as --config-dir does.
+    config_variables: tuple[str, ...] = ()  # These environment variables name files.
+    folder_variable: str = ""  # This one names folders.
+    base_options: tuple[str, ...] = ()  # A relative config path starts in the first that is given.
+    working_folder_options: tuple[str, ...] = ()  # Included files are looked for there first.
+
+    # The program's official image
+    image: str = ""  # This runs a config without manifests, unless the lab has a built-in shipper.
     arguments: tuple[str, ...] = ()
-    image_files: tuple[str, ...] = ()
-    folder_options: tuple[str, ...] = ()
-    config_variables: tuple[str, ...] = ()
-    folder_variable: str = ""
-    base_options: tuple[str, ...] = ()
-    working_folder_options: tuple[str, ...] = ()
+    image_files: tuple[str, ...] = ()  # A config may refer to these, because the image has them.
 
     def read_config(self, paths: Sequence[str], reader: Reader) -> Setting | None:
         """Read a config into the reader's settings, and return its tree if the lab can edit it."""

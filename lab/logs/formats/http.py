@@ -9,11 +9,12 @@ import base64
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.core.errors import Refused
 from lab.logs.deployment import HttpAddress, Output, OutputKind
-from lab.logs.formats.reader import Reader, Role
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.roles import Role
 from lab.logs.formats.settings import OtherOutput
 from lab.logs.formats.text import Text, list_entries, listed, mistake, sections, strings, where
 from lab.logs.formats.tls import TlsSettings, tls_files
@@ -28,8 +29,10 @@ SERVED = (
 _LOGIN_HEADER = re.compile(
     r"(?i)(?!proxy-)[\w-]*(?:authorization|auth|key|token|secret|password|honeycomb-team)"
 )
+"""This matches the names of headers with a secret, such as Authorization or X-Api-Key."""
 _COMPUTED = re.compile(r"^\*$|[ :]\*$|^\*:|[#%$]\{|\{\{")
-"""This matches a value that is complete only at run time: a pod's field, code or a template."""
+"""This matches a login that is complete only at run time. It has a template or code, such as
+"{{ token }}" or "#{token}", or the `*` that stands for an unknown value, as in "Bearer *"."""
 _PLACEHOLDER_LENGTH_MAX = 3
 """A password up to this length is a placeholder, and hiding it would garble all output."""
 _ADDRESS_KEYS = (
@@ -49,33 +52,34 @@ _ADDRESS_KEYS = (
 
 @dataclass(slots=True, repr=False)
 class HttpOutput:
-    """Holds the settings of one output as the config writes them.
+    """Holds the settings of one output. Those of the type `Any` are still unexpanded."""
 
-    Args:
-        kind: the protocol, or None if the path of the URL tells it.
-        urls: the servers, as URLs or as HOST[:PORT].
-        url_role: says what a variable for a whole entry of `urls` must contain.
-        port: the port of a URL without one. The default is that of the scheme.
-        tls: whether a URL without a scheme uses TLS. For gRPC this also overrides the scheme http.
-        token: a scheme such as Bearer, and the setting that follows it in the header Authorization.
-        route: a key that is equal for outputs that get the same lines, or "" if unknown.
-    """
+    kind: OutputKind | None  # With None, the path of the URL tells the protocol.
+    urls: Any  # Each entry is a URL or HOST[:PORT].
+    url_role: Role = "url"  # A variable that is a whole entry of `urls` has this role.
+    port: int | None = None  # A URL without a port gets this one, or else that of its scheme.
 
-    kind: OutputKind | None
-    urls: Any
-    url_role: Role = "url"
-    port: int | None = None
-    tls: bool = False
+    tls: bool = False  # This applies to a URL without a scheme. For gRPC it also overrides http://.
     tls_files: TlsSettings = field(default_factory=dict)
     tls_texts: TlsSettings = field(default_factory=dict)
     server_name: Any = None
+
     user: Any = None
     password: Any = None
     headers: list[Header] = field(default_factory=list)
-    token: tuple[str, Any] = ("", None)
-    route: str = ""
+    token: tuple[str, Any] = ("", None)  # ("Bearer", "x") is the header `Authorization: Bearer x`.
+
+    route: str = ""  # Outputs that get the same lines have the same route. It is "" if unknown.
     flush_s: float = 0.0
     retry_pause_s: float = 0.0
+
+
+class _Login(NamedTuple):
+    """A header with which an output logs in. `is_known` is false if it is computed at run time."""
+
+    header: str
+    value: str
+    is_known: bool
 
 
 def add_http_output(
@@ -90,31 +94,34 @@ def add_http_output(
         read: returns None if the lab has no server for this type, and raises `Refused` for a
             setting that the lab cannot serve.
     """
-    # Variables in the title stay unexpanded, because their values may be secrets.
     host = _first_host(settings)
-    title = Text(f"{name} to {host}" if host else name, where(name))
+    try:
+        _add_served_output(reader, name, _read_or_refuse(reader, name, host, read))
+    except Refused as error:
+        # Variables in the title stay unexpanded, because their values may be secrets.
+        title = Text(f"{name} to {host}" if host else name, where(name))
+        reader.settings.other_outputs.append(OtherOutput(title, error.cause, error.next_step))
+        return False
+    return True
 
+
+def _read_or_refuse(
+    reader: Reader, name: Text, host: str, read: Callable[[], HttpOutput | None]
+) -> HttpOutput:
     if reader.surroundings.kafka_only:
-        reason = "an experiment has no destination but Kafka"
         advice = "test it with `lab shipper test`, which has other destinations"
-    else:
-        try:
-            _refuse_aggregator(reader, name, host.partition(":")[0])
-            if output := read():
-                _add_served_output(reader, name, output)
-                return True
-            reason = "the lab has no server for its protocol"
-            advice = f"test an output to one of these: {SERVED}"
-        except Refused as error:
-            reason = error.cause
-            advice = error.next_step
+        raise mistake(name, "an experiment has no destination but Kafka", advice)
+    _refuse_aggregator(reader, name, host.partition(":")[0])
 
-    reader.settings.other_outputs.append(OtherOutput(title, reason, advice))
-    return False
+    output = read()
+    if output is None:
+        advice = f"test an output to one of these: {SERVED}"
+        raise mistake(name, "the lab has no server for its protocol", advice)
+    return output
 
 
 def _first_host(settings: Mapping[str, Any]) -> str:
-    """Return the first HOST[:PORT] in an output's settings, or an empty text."""
+    """Return "es:9200" for {"url": "https://me:secret@es:9200/logs"}, or "" without an address."""
     for key in _ADDRESS_KEYS:
         for address in strings(settings.get(key)):
             # The login and the path are cut off, because they may contain a token.
@@ -127,7 +134,7 @@ def _first_host(settings: Mapping[str, Any]) -> str:
 def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
     urls: list[Url] = []
     for raw in listed(output.urls):
-        urls += map(parse_url, _split_addresses(reader.value(raw, output.url_role)))
+        urls += map(parse_url, _split_addresses(reader.value(raw, role=output.url_role)))
     if not urls:
         raise mistake(place, "it names no server", "add the server's address")
     for url in urls:
@@ -143,7 +150,8 @@ def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
         scheme_port = 443 if tls else 80
         port = url.port or output.port or scheme_port
         login = _read_login(reader, output, url)
-        addresses.append(HttpAddress(url.host, port, tls, tls and "certificate" in roles, login))
+        has_client_certificate = tls and "certificate" in roles
+        addresses.append(HttpAddress(url.host, port, tls, has_client_certificate, login))
 
     kind = output.kind or urls[0].kind_by_path or "json"
     settings = reader.settings
@@ -151,12 +159,13 @@ def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
     settings.tls_files += files
     settings.public_ca |= has_tls and "ca" not in roles
     settings.server_names += reader.values(output.server_name)
-    reader.record_flush_delay(output.flush_s)
-    reader.record_retry_pause(output.retry_pause_s)
+    reader.settings.add_flush_delay(output.flush_s)
+    reader.settings.add_retry_pause(output.retry_pause_s)
 
 
 def _split_addresses(text: Text) -> list[Text]:
-    # A comma in a query, as in `?fields=a,b`, does not end the URL.
+    """Split a list such as "a:9200,b:9200" or "http://a http://b"."""
+    # A query such as `?fields=a,b` has commas too. With a query, only a scheme starts a new URL.
     separator = r"[,\s]+(?=[\"']?https?://)" if "?" in text else r",|\s+(?=https?://)"
     return list_entries(re.split(separator, text), text.where)
 
@@ -180,45 +189,52 @@ def _refuse_aggregator(reader: Reader, place: Text, host: str) -> None:
 def _read_login(reader: Reader, output: HttpOutput, url: Url) -> Header | None:
     """Record an output's secrets, and return the header that the lab's server must demand.
 
-    None means that the server demands no login: the output has none, has one that is known only at
-    run time, or has several, among which the program decides.
+    Return None if the server cannot demand a login: the output has none, computes it at run time,
+    or has several different ones, among which the program decides.
     """
-    headers = _token_headers(reader, output)
-    record_secrets(reader, *(value.rpartition(" ")[2] for _, value in headers))
-    is_known = not any(_COMPUTED.search(value) for _, value in headers)
-
-    configured = (reader.value(output.user, "user"), reader.value(output.password, "password"))
-    for user, password in ((url.user, url.password), configured):
-        if user:
-            credentials = f"{user}:{password}"
-            headers.append(("Authorization", f"Basic {in_base64(credentials)}"))
-            record_secrets(reader, password or user, in_base64(credentials))
-            if not password or _COMPUTED.search(credentials):
-                is_known = False
-
-    authorizations = [(name, value) for name, value in headers if name.lower() == "authorization"]
-    logins = authorizations or headers[:1]
-    if not is_known or len({value for _, value in logins}) != 1:
+    logins = _token_logins(reader, output) + _basic_logins(reader, output, url)
+    if not all(login.is_known for login in logins):
         return None
 
-    name, value = logins[-1]
-    reader.settings.secrets.add(value)
-    return name, value
+    authorizations = [login for login in logins if login.header.lower() == "authorization"]
+    candidates = authorizations or logins[:1]
+    if len({login.value for login in candidates}) != 1:
+        return None
+
+    login = candidates[-1]
+    reader.settings.secrets.add(login.value)
+    return login.header, login.value
 
 
-def _token_headers(reader: Reader, output: HttpOutput) -> list[Header]:
-    """Return the expanded headers in which an output sends a token or a key."""
+def _token_logins(reader: Reader, output: HttpOutput) -> list[_Login]:
+    """Return the headers with a token or a key, and record these as secrets."""
     headers = []
     for name, raw in output.headers:
-        if not _LOGIN_HEADER.fullmatch(name):
-            continue
-        if value := reader.value(raw, "password").strip():
+        if _LOGIN_HEADER.fullmatch(name) and (value := reader.value(raw, role="password").strip()):
             headers.append((str(name), value))
 
     scheme, raw_token = output.token
-    if token := reader.value(raw_token, "password").strip():
+    if token := reader.value(raw_token, role="password").strip():
         headers.append(("Authorization", f"{scheme} {token}".strip()))
-    return headers
+
+    for _, value in headers:
+        record_secrets(reader, value.rpartition(" ")[2])  # This leaves out a scheme such as Bearer.
+    return [_Login(name, value, is_known=not _COMPUTED.search(value)) for name, value in headers]
+
+
+def _basic_logins(reader: Reader, output: HttpOutput, url: Url) -> list[_Login]:
+    """Return a header for the user in the URL and for the configured one, and record secrets."""
+    configured_user = reader.value(output.user, role="user")
+    configured_password = reader.value(output.password, role="password")
+
+    logins = []
+    for user, password in ((url.user, url.password), (configured_user, configured_password)):
+        if user:
+            credentials = f"{user}:{password}"
+            record_secrets(reader, password or user, in_base64(credentials))
+            is_known = bool(password) and not _COMPUTED.search(credentials)
+            logins.append(_Login("Authorization", f"Basic {in_base64(credentials)}", is_known))
+    return logins
 
 
 def unsupported_login(place: Text, title: str) -> Refused:

@@ -8,7 +8,7 @@ import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, get_args
 
 from lab.core.errors import Refused
 from lab.logs.deployment import BrokerAddress, Login, Output, SecurityProtocol
@@ -31,42 +31,32 @@ _PROTOCOLS: Mapping[tuple[bool, bool], SecurityProtocol] = {
 _UNSUPPORTED_LOGINS_BY_PREFIX = {"AWS": "MSK IAM", "GSSAPI": "Kerberos", "OAUTH": "OAuth"}
 _UNSAFE_ACKS = {"0": "no broker", "1": "only the partition's leader"}
 """This says what a producer waits for with these values of acks."""
-_TLS_OPTION_PREFIXES: Mapping[str, TlsRole] = {
-    "ssl.ca": "ca",
-    "ssl.certificate": "certificate",
-    "ssl.key": "key",
-}
 _ADDRESS = re.compile(
-    r"(?:\w+://)?(?P<host>[a-z0-9_](?:[a-z0-9_.-]{0,252}))(?::(?P<port>[0-9]{1,5}))?", re.IGNORECASE
+    r"(?:\w+://)?(?P<host>[a-z0-9_][a-z0-9_.-]{0,252})(?::(?P<port>[0-9]{1,5}))?", re.IGNORECASE
 )
+"""This matches "kafka", "kafka:9092" and "SSL://kafka:9093"."""
 
 
 @dataclass(slots=True, repr=False)
 class KafkaOutput:
-    """Holds the settings of one Kafka output as the config writes them.
+    """Holds the settings of one Kafka output. Those of the type `Any` are still unexpanded."""
 
-    Args:
-        place: a value that knows the output's file and line.
-        topics: empty for an output that sends no logs, of which only the brokers matter.
-        mechanism: the SASL mechanism, or None without SASL.
-        route: a key that is equal for outputs that get the same lines, or "" if unknown.
-        acks: the setting named `acks_key`, or None if the client waits for all replicas by default.
-        line_age_s_max: the time after which the output gives a line up, or 0 if it never does.
-    """
-
-    place: Any
+    place: Any  # This value of the config knows the output's file and line.
     brokers: Any
-    topics: Sequence[str] = ()
+    topics: Sequence[str] = ()  # An output without topics sends no logs; only its brokers matter.
+    route: str = ""  # Outputs that get the same lines have the same route. It is "" if unknown.
+    line_age_s_max: float = 0.0  # The output drops a line of this age, or never if it is 0.
+
     tls: bool = False
     tls_files: TlsSettings = field(default_factory=dict)
     tls_texts: TlsSettings = field(default_factory=dict)
-    mechanism: Any = None
+
+    mechanism: Any = None  # This is None without SASL.
     user: Any = None
     password: Any = None
-    route: str = ""
-    acks: Any = None
-    acks_key: str = "required_acks"
-    line_age_s_max: float = 0.0
+
+    acks: Any = None  # This is None if the client's default applies, and that is all replicas.
+    acks_key: str = "required_acks"  # The program has this name for the setting.
 
 
 def add_output(reader: Reader, output: KafkaOutput) -> None:
@@ -76,14 +66,16 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
     files = tls_files(reader, output.tls_files, output.tls_texts) if output.tls else []
     roles = {file.role for file in files}
 
-    addresses = reader.values(output.brokers, "brokers")
+    addresses = reader.values(output.brokers, role="brokers")
     if not addresses:
         advice = "add the brokers' addresses, as HOST:PORT"
         raise mistake(output.place, "the Kafka output names no broker", advice)
+
     protocol = _PROTOCOLS[login is not None, output.tls]
+    has_client_certificate = "certificate" in roles
     for address in addresses:
         host, port = _parse_address(address)
-        settings.brokers.append(BrokerAddress(host, port, protocol, login, "certificate" in roles))
+        settings.brokers.append(BrokerAddress(host, port, protocol, login, has_client_certificate))
 
     if output.topics:
         _check_topics(output)
@@ -98,7 +90,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
 
 
 def _read_login(reader: Reader, output: KafkaOutput) -> Login:
-    mechanism = reader.value(output.mechanism, "mechanism").upper()
+    mechanism = reader.value(output.mechanism, role="mechanism").upper()
     place = output.mechanism if where(output.mechanism) else output.place
     for prefix, title in _UNSUPPORTED_LOGINS_BY_PREFIX.items():
         if mechanism.startswith(prefix):
@@ -106,8 +98,8 @@ def _read_login(reader: Reader, output: KafkaOutput) -> Login:
     if mechanism not in MECHANISMS:
         raise mistake(place, "the SASL mechanism is unknown", f"use one of {', '.join(MECHANISMS)}")
 
-    user = reader.value(output.user, "user")
-    password = reader.value(output.password, "password")
+    user = reader.value(output.user, role="user")
+    password = reader.value(output.password, role="password")
     if not user or not password:
         cause = f"the Kafka output uses SASL {mechanism} without a user or a password"
         raise mistake(place, cause, "set both, also through variables")
@@ -135,7 +127,7 @@ def _check_topics(output: KafkaOutput) -> None:
 
 
 def _warn_of_few_acks(reader: Reader, output: KafkaOutput) -> None:
-    acks = reader.value(output.acks, "tuning")
+    acks = reader.value(output.acks, role="tuning")
     if acks in _UNSAFE_ACKS:
         place = acks.where or where(output.place)
         reader.settings.untested.append(
@@ -148,15 +140,17 @@ def _warn_of_few_acks(reader: Reader, output: KafkaOutput) -> None:
 def apply_librdkafka_options(
     reader: Reader, output: KafkaOutput, options: Mapping[str, Any]
 ) -> None:
-    """Change an output by the options that its shipper passes on to the client librdkafka."""
+    """Update an output with options of the client library librdkafka, such as {"acks": "1"}."""
     if not output.brokers:
         output.brokers = options.get("bootstrap.servers") or options.get("metadata.broker.list")
-    _apply_security_options(reader, output, options)
+    _apply_sasl_options(output, options)
+    _apply_security_protocol(reader, output, options.get("security.protocol"))
+    _apply_tls_options(output, options)
 
     linger_ms = options.get("linger.ms") or options.get("queue.buffering.max.ms")
-    reader.record_flush_delay(reader.seconds(linger_ms, 0.0, unit_s=0.001))
+    reader.settings.add_flush_delay(reader.seconds(linger_ms, default=0.0, unit_s=0.001))
     for key in ("reconnect.backoff.max.ms", "retry.backoff.max.ms"):
-        reader.record_retry_pause(reader.seconds(options.get(key), 0.0, unit_s=0.001))
+        reader.settings.add_retry_pause(reader.seconds(options.get(key), default=0.0, unit_s=0.001))
 
     output.line_age_s_max = LIBRDKAFKA_TIMEOUT_S
     for key, value in options.items():
@@ -168,26 +162,30 @@ def apply_librdkafka_options(
             output.acks_key = str(key)
 
 
-def _apply_security_options(
-    reader: Reader, output: KafkaOutput, options: Mapping[str, Any]
-) -> None:
+def _apply_sasl_options(output: KafkaOutput, options: Mapping[str, Any]) -> None:
     output.user = options.get("sasl.username", output.user)
     output.password = options.get("sasl.password", output.password)
     mechanism = options.get("sasl.mechanism") or options.get("sasl.mechanisms")
     output.mechanism = mechanism or output.mechanism
 
-    raw_protocol = options.get("security.protocol")
-    protocol = reader.value(raw_protocol, "protocol").upper()
-    if raw_protocol is not None and protocol not in _PROTOCOLS.values():
-        advice = f"use one of {', '.join(_PROTOCOLS.values())}"
-        raise mistake(raw_protocol, "security.protocol has an unknown value", advice)
-    if protocol:
-        output.tls = protocol.endswith("SSL")
-        if not protocol.startswith("SASL"):
-            output.mechanism = None
-        elif not output.mechanism:  # GSSAPI is librdkafka's default.
-            output.mechanism = Text("GSSAPI", where(raw_protocol))
 
+def _apply_security_protocol(reader: Reader, output: KafkaOutput, raw: Any) -> None:
+    """Turn TLS and SASL on or off, as a protocol such as SASL_SSL demands."""
+    if raw is None:
+        return
+    protocol = reader.value(raw, role="protocol").upper()
+    if protocol not in _PROTOCOLS.values():
+        advice = f"use one of {', '.join(_PROTOCOLS.values())}"
+        raise mistake(raw, "security.protocol has an unknown value", advice)
+
+    output.tls = protocol.endswith("SSL")
+    if not protocol.startswith("SASL"):
+        output.mechanism = None
+    elif not output.mechanism:  # GSSAPI is librdkafka's default.
+        output.mechanism = Text("GSSAPI", where(raw))
+
+
+def _apply_tls_options(output: KafkaOutput, options: Mapping[str, Any]) -> None:
     keystore = options.get("ssl.keystore.location")
     if output.tls and keystore:
         advice = (
@@ -195,9 +193,10 @@ def _apply_security_options(
             "the lab creates both files"
         )
         raise mistake(keystore, "the lab cannot create a PKCS #12 keystore", advice)
-    for prefix, role in _TLS_OPTION_PREFIXES.items():
-        output.tls_files[role] = options.get(f"{prefix}.location", output.tls_files.get(role))
-        output.tls_texts[role] = options.get(f"{prefix}.pem")
+
+    for role in get_args(TlsRole):
+        output.tls_files[role] = options.get(f"ssl.{role}.location", output.tls_files.get(role))
+        output.tls_texts[role] = options.get(f"ssl.{role}.pem")
 
 
 def unsupported_login(place: Any, title: str) -> Refused:
@@ -212,12 +211,12 @@ def unsupported_login(place: Any, title: str) -> Refused:
 
 def topic_with_wildcards(reader: Reader, raw: Any, computed_part: str) -> Text:
     """Return a topic with `*` for each match of `computed_part`: "logs-{{ app }}" is "logs-*"."""
-    return Text(re.sub(computed_part, "*", reader.value(raw, "topic")), where(raw))
+    return Text(re.sub(computed_part, "*", reader.value(raw, role="topic")), where(raw))
 
 
 def warn_of_old_protocol(reader: Reader, version: Text, setting: str) -> None:
     """Warn if the client speaks a version of the protocol that Kafka 4 has removed."""
-    if re.match(r"[01](\.|$)|2\.0", version):
+    if re.match(r"[01](\.|$)|2\.0", version):  # These are the versions before 2.1.
         reader.settings.warnings.append(
             f"The Kafka output ({version.where}) speaks protocol {version}, and the lab's Kafka "
             f"needs 2.1.0 or later. If no line arrives, set `{setting}: 2.1.0` for the test."

@@ -1,10 +1,10 @@
 """Reads the configs of the OpenTelemetry Collector.
 
 A config defines *components* in groups such as `receivers` and `exporters`. A component's name is
-its type with an optional suffix, as in `kafka/logs`. A component runs only if a pipeline under
-`service.pipelines` lists it, so the lab reads the components of the pipelines for logs. An
-exporter's *route* has the positions of the logs pipelines that use it, such as "0,2", so exporters
-with the same route get the same lines.
+its type with an optional suffix, as in `kafka/logs`. It runs only if a pipeline lists it, so the
+lab reads the components of the pipelines for logs. Exporters in the same pipelines get the same
+lines, so an exporter's *route* is the positions of its logs pipelines, such as "0,2". The default
+values in this module are those of the Collector.
 """
 
 import re
@@ -47,7 +47,7 @@ _SHARING_CONNECTORS = ("failover", "roundrobin", "round_robin")
 _TLS_FILE_KEYS = ("ca_file", "cert_file", "key_file")
 _TLS_TEXT_KEYS = ("ca_pem", "cert_pem", "key_pem")
 _DOUBLINGS_MAX = 32  # This keeps a huge limit on retries from overflowing the pause.
-_INCLUDE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")
+_INCLUDE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")  # An example is ${file:sinks.yaml}.
 
 _Pipelines = Sequence[dict[str, Any]]
 
@@ -121,7 +121,7 @@ def _read_receiver(reader: Reader, receiver: _Component) -> None:
     if kind == "receiver_creator":
         reader.record_file_input([Text("/var/log/pods/*/*/*.log", name.where)])
     elif kind in ("filelog", "file_log"):
-        discovery_s = reader.seconds(settings.get("poll_interval"), 0.2)
+        discovery_s = reader.seconds(settings.get("poll_interval"), default=0.2)
         patterns = listed(settings.get("include"))
         reader.record_file_input(patterns, listed(settings.get("exclude")), discovery_s)
     else:
@@ -131,7 +131,7 @@ def _read_receiver(reader: Reader, receiver: _Component) -> None:
         if operator.get("type") == "filter":
             samples = "drop_ratio" in operator
             keeps = _filter_keeps(operator.get("expr"), operator)
-            reader.record_filter(
+            reader.settings.add_filter(
                 "operator filter", operator, operator, samples=samples, keeps=keeps
             )
 
@@ -142,13 +142,13 @@ def _read_processor(reader: Reader, processor: _Component) -> None:
         conditions = [section(settings, "logs").get("log_record"), settings.get("log_conditions")]
         samples = kind == "probabilistic_sampler"
         keeps = _filter_keeps(conditions, settings)
-        reader.record_filter(f"processor {name}", name, settings, samples=samples, keeps=keeps)
+        title = f"processor {name}"
+        reader.settings.add_filter(title, name, settings, samples=samples, keeps=keeps)
     elif kind == "batch":
-        reader.record_flush_delay(reader.seconds(settings.get("timeout"), 0.2))
+        reader.settings.add_flush_delay(reader.seconds(settings.get("timeout"), default=0.2))
 
     if variable := section(settings, "filter").get("node_from_env_var"):
-        # The look-up gives the variable a value if it is unset.
-        reader.variables.get(reader.value(variable), "", None)
+        reader.require_variable(reader.value(variable))
 
 
 def _filter_keeps(conditions: Any, settings: dict[str, Any]) -> PodTest | None:
@@ -187,7 +187,7 @@ def _read_exporters(reader: Reader, tree: dict[str, Any], logs_pipelines: _Pipel
         all_pipelines = sections(list(section(tree, "service", "pipelines").values()))
         for exporter in _used_components(tree, "exporters", all_pipelines):
             if exporter.kind == "kafka" and exporter not in logs_exporters:
-                _read_kafka_exporter(reader, exporter, route="")
+                _read_kafka_exporter(reader, exporter, logs_route=None)
     elif not reader.settings.http_outputs:
         for name in section(tree, "exporters"):
             if _kind_of(name) == "kafka":
@@ -199,16 +199,17 @@ def _read_logs_exporter(
     reader: Reader, tree: dict[str, Any], exporter: _Component, logs_pipelines: _Pipelines
 ) -> None:
     kind, name, settings = exporter
-    users = {
-        str(position): pipeline
-        for position, pipeline in enumerate(logs_pipelines)
-        if name in listed(pipeline.get("exporters"))
-    }
-    route = ",".join(users)
-    reader.settings.lines_by_route[route] = _line_patterns(reader, tree, list(users.values()))
+    positions = []
+    own_pipelines = []
+    for position, pipeline in enumerate(logs_pipelines):
+        if name in listed(pipeline.get("exporters")):
+            positions.append(str(position))
+            own_pipelines.append(pipeline)
+    route = ",".join(positions)
+    reader.settings.lines_by_route[route] = _line_patterns(reader, tree, own_pipelines)
 
     if kind == "kafka":
-        _read_kafka_exporter(reader, exporter, route=route)
+        _read_kafka_exporter(reader, exporter, logs_route=route)
     elif kind not in _LOCAL_EXPORTERS:
         # The exporter for OpenSearch has its client's settings below `http`.
         client = _Component(kind, name, settings | section(settings, "http"))
@@ -225,7 +226,7 @@ def _line_patterns(reader: Reader, tree: dict[str, Any], pipelines: _Pipelines) 
 
     patterns = []
     for name in names:
-        patterns += reader.values(section(tree, "receivers", name).get("include"), "logs")
+        patterns += reader.values(section(tree, "receivers", name).get("include"), role="logs")
     return lines_of_files(patterns)
 
 
@@ -265,12 +266,12 @@ def _http_output(
     _apply_authenticator(reader, output, authenticator, section(extensions, authenticator))
 
     batch = section(settings, "sending_queue", "batch") or section(settings, "batcher")
-    output.flush_s = reader.seconds(batch.get("flush_timeout"), 0.0)
+    output.flush_s = reader.seconds(batch.get("flush_timeout"), default=0.0)
     output.retry_pause_s = _retry_pause_s(reader, settings)
     if kind == "elasticsearch":
         # This exporter has its own retries, and a buffer that older versions flush after 30 s.
         interval = section(settings, "flush").get("interval")
-        output.flush_s = output.flush_s or reader.seconds(interval, 30.0)
+        output.flush_s = output.flush_s or reader.seconds(interval, default=30.0)
         output.retry_pause_s = _elasticsearch_retry_pause_s(reader, section(settings, "retry"))
     return output
 
@@ -283,14 +284,17 @@ def _retry_pause_s(reader: Reader, settings: dict[str, Any]) -> float:
     retry = section(settings, "retry_on_failure")
     if not reader.flag(retry.get("enabled"), default=True):
         return 0.0
-    interval_s = reader.seconds(retry.get("max_interval"), 30.0)
-    return interval_s * (1 + reader.number(retry.get("randomization_factor"), 0.5))
+
+    # With a factor of 0.5, a pause is between 0.5 and 1.5 times the interval.
+    interval_s = reader.seconds(retry.get("max_interval"), default=30.0)
+    return interval_s * (1 + reader.number(retry.get("randomization_factor"), default=0.5))
 
 
 def _elasticsearch_retry_pause_s(reader: Reader, retry: dict[str, Any]) -> float:
-    retries = reader.number(retry.get("max_retries") or retry.get("max_requests"), 2.0)
-    pause_s = reader.seconds(retry.get("initial_interval"), 0.1) * 2 ** min(retries, _DOUBLINGS_MAX)
-    return min(pause_s, reader.seconds(retry.get("max_interval"), 60.0))
+    retries = reader.number(retry.get("max_retries") or retry.get("max_requests"), default=2.0)
+    first_pause_s = reader.seconds(retry.get("initial_interval"), default=0.1)
+    pause_s = first_pause_s * 2 ** min(retries, _DOUBLINGS_MAX)
+    return min(pause_s, reader.seconds(retry.get("max_interval"), default=60.0))
 
 
 def _apply_authenticator(
@@ -306,7 +310,7 @@ def _apply_authenticator(
     elif name.startswith("bearertoken"):
         raw_token = _bearer_token(reader, settings)
         scheme = reader.value(settings.get("scheme"), default="Bearer")
-        token = reader.value(raw_token, "password")
+        token = reader.value(raw_token, role="password")
         header = reader.value(settings.get("header"), default="Authorization")
         output.headers.append((header, f"{scheme} {token}"))
 
@@ -322,15 +326,16 @@ def _bearer_token(reader: Reader, settings: dict[str, Any]) -> Any:
     return reader.variables.file_content(path, "password")
 
 
-def _read_kafka_exporter(reader: Reader, exporter: _Component, *, route: str) -> None:
-    """Read a Kafka exporter. `route` is empty if it exports only other signals than logs."""
+def _read_kafka_exporter(reader: Reader, exporter: _Component, *, logs_route: str | None) -> None:
+    """Read a Kafka exporter. `logs_route` is None if it exports only metrics or traces."""
     _, name, settings = exporter
     auth = section(settings, "auth")
     if "kerberos" in auth:
         raise kafka.unsupported_login(auth, "Kerberos")
 
     logs = section(settings, "logs")
-    topics = [reader.value(logs.get("topic") or settings.get("topic"), "topic", "otlp_logs")]
+    raw_topic = logs.get("topic") or settings.get("topic")
+    topics = [reader.value(raw_topic, role="topic", default="otlp_logs")]
     if settings.get("topic_from_attribute") or logs.get("topic_from_metadata_key"):
         topics.append(Text("*"))
 
@@ -338,31 +343,39 @@ def _read_kafka_exporter(reader: Reader, exporter: _Component, *, route: str) ->
     output = kafka.KafkaOutput(
         place=name,
         brokers=settings.get("brokers") or Text("localhost:9092", name.where),
-        route=route,
         acks=section(settings, "producer").get("required_acks", "1"),
         acks_key="producer.required_acks",
-        line_age_s_max=reader.seconds(retry.get("max_elapsed_time"), 300.0),
+        line_age_s_max=reader.seconds(retry.get("max_elapsed_time"), default=300.0),
     )
-    if route:
+    if logs_route:
+        output.route = logs_route
         output.topics = topics
-        reader.record_retry_pause(_retry_pause_s(reader, settings))
+        reader.settings.add_retry_pause(_retry_pause_s(reader, settings))
 
+    _apply_kafka_security(reader, output, settings)
+    kafka.add_output(reader, output)
+
+    version = reader.value(settings.get("protocol_version"), role="tuning")
+    kafka.warn_of_old_protocol(reader, version, "protocol_version")
+    batch = section(settings, "sending_queue", "batch")
+    reader.settings.add_flush_delay(reader.seconds(batch.get("flush_timeout"), default=0.0))
+
+
+def _apply_kafka_security(
+    reader: Reader, output: kafka.KafkaOutput, settings: dict[str, Any]
+) -> None:
+    auth = section(settings, "auth")
     if login := section(auth, "sasl") or section(auth, "plain_text"):
         output.mechanism = login.get("mechanism") or "PLAIN"
         output.user = login.get("username")
         output.password = login.get("password")
+
     tls = settings.get("tls", auth.get("tls"))
     if isinstance(tls, dict) and _uses_tls(reader, tls):
         output.tls = True
         output.tls_files = tls_settings(tls, *_TLS_FILE_KEYS)
         output.tls_texts = tls_settings(tls, *_TLS_TEXT_KEYS)
         reader.settings.server_names += reader.values(tls.get("server_name_override"))
-    kafka.add_output(reader, output)
-
-    version = reader.value(settings.get("protocol_version"), "tuning")
-    kafka.warn_of_old_protocol(reader, version, "protocol_version")
-    batch = section(settings, "sending_queue", "batch")
-    reader.record_flush_delay(reader.seconds(batch.get("flush_timeout"), 0.0))
 
 
 OTEL_COLLECTOR = Format(
@@ -370,6 +383,7 @@ OTEL_COLLECTOR = Format(
     title="OpenTelemetry Collector",
     program_pattern=re.compile(r"otelcol|otel-collector|opentelemetry-collector"),
     config_pattern=re.compile(r"(?m)^(?:receivers|exporters):|^\s*\"(?:receivers|exporters)\":"),
+    # A variable is ${NAME}, ${env:NAME:-default} or ${file:PATH}, and $$ is a dollar sign.
     variable_pattern=re.compile(
         r"\$\$|\$\{file:(?P<file>[^}]+)\}"
         r"|\$\{(?:env:)?(?P<name>[A-Za-z_]\w*)(?::-(?P<default>[^}]*))?\}"

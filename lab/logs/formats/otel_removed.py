@@ -66,8 +66,8 @@ def removed_component_warnings(config: dict[str, Any], image: str) -> Iterator[s
 
 
 def removal_version(component: str, image: str) -> str | None:
-    """Return the release that removed a component, or None if the image may still have it."""
-    group, _, kind = component.partition(".")  # An example is "exporters.loki".
+    """Return "0.131.0" for "exporters.loki", or None if the image may still have the component."""
+    group, _, kind = component.partition(".")
     removed_in = _REMOVED_IN.get(group, {}).get(kind)
     if removed_in is None:
         return None

@@ -1,10 +1,12 @@
-"""Turns a condition in Vector's VRL or the Collector's OTTL into a test of a pod.
+"""Decides whether a condition in Vector's VRL or the Collector's OTTL is true for the lab's pods.
 
-Conditions in both languages differ from Python's only in their tokens. So the tokens are
-translated, and each path into the record becomes a name: `.kubernetes.pod_namespace == "shop"`
-becomes `path0 == 'shop'`. Python's parser builds the syntax tree, which is interpreted here and
-never executed. Whatever the lab cannot interpret has the unknown result None. The tested pods are
-the *writers*, the lab's pods that write the test's lines.
+Both languages write conditions almost as Python does, so a condition is translated token by token:
+
+    .kubernetes.pod_namespace == "shop" && !exists(.level)
+    path0 == 'shop' and not exists(path7)
+
+Python's parser builds the syntax tree, which is interpreted here and never executed. A path to a
+pod's metadata gets the value of the lab's pods. Any other path, such as `.level`, is unknown.
 """
 
 import ast
@@ -16,21 +18,25 @@ from typing import Any
 from lab.logs.formats.pod_rules import (
     PodField,
     PodTest,
-    Unknown,
+    Truth,
     all_hold,
     compiled,
     negate,
     pod_field,
+    undecidable,
 )
 from lab.logs.writer_pods import WriterPods
+
+_UNKNOWN = object()
+"""This is a value that the lab does not know. None, in contrast, is known to be missing."""
 
 _CONDITION_CHARACTERS_MAX = 4000
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _TOKEN = re.compile(
-    r"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))"  # The ! in `string!(` is no negation.
-    rf"|(?P<string>{_STRING})|[rs]'(?P<raw>[^']*)'"
-    rf"|(?P<path>(?:[A-Za-z_]\w*)?(?:\.\w+|\.{_STRING}|\[{_STRING}\])+)"
-    r"|[!=<>]=|&&|\|\||\w+|."
+    r"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))"  # a comment, space, or the ! in string!(...)
+    rf"|(?P<string>{_STRING})|[rs]'(?P<raw>[^']*)'"  # "shop" or r'^shop'
+    rf"|(?P<path>(?:[A-Za-z_]\w*)?(?:\.\w+|\.{_STRING}|\[{_STRING}\])+)"  # .a."b" or a["b"]
+    r"|[!=<>]=|&&|\|\||\w+|."  # an operator, a word, or any other character
 )
 _PYTHON_WORDS = {
     "&&": "and",
@@ -50,7 +56,7 @@ _TEXT_FUNCTIONS = {
 
 @dataclass(frozen=True, slots=True)
 class _Translation:
-    """Holds a condition as Python code, the pod's fields by their names in it, and its strings."""
+    """Holds a condition as Python code, the metadata behind names like path0, and its strings."""
 
     code: str
     fields: dict[str, PodField]
@@ -62,13 +68,13 @@ def expression_test(source: str) -> PodTest:
     translation = _translate(source)
     fields = tuple(dict.fromkeys(translation.fields.values()))
     if len(source) > _CONDITION_CHARACTERS_MAX:
-        return PodTest(fields=fields)
+        return undecidable(fields)
     try:
         tree = ast.parse(translation.code, mode="eval").body
     except (SyntaxError, ValueError, RecursionError, MemoryError):
-        return PodTest(fields=fields)
+        return undecidable(fields)
 
-    def holds(writers: WriterPods) -> bool | None:
+    def holds(writers: WriterPods) -> Truth:
         values = {name: field.value_of(writers) for name, field in translation.fields.items()}
         try:
             return _truth_of(tree, values)
@@ -102,47 +108,49 @@ def _unquote(string: str) -> str:
     return re.sub(r'\\(["\\])', r"\1", string[1:-1])
 
 
-def _truth_of(node: ast.expr, values: Mapping[str, str | None]) -> bool | None:
+def _truth_of(node: ast.expr, values: Mapping[str, str | None]) -> Truth:
     value = _evaluate(node, values)
     return value if isinstance(value, bool) else None
 
 
 def _evaluate(node: ast.expr, values: Mapping[str, str | None]) -> Any:
-    """Return the value of an expression, or `Unknown.VALUE`."""
-    truth = None
+    """Return the value of an expression, or `_UNKNOWN`."""
     match node:
         case ast.Constant(value=constant):
             return constant
         case ast.Name(id=name):
-            return values.get(name, Unknown.VALUE)
+            return values.get(name, _UNKNOWN)
         case ast.List(elts=elements):
             items = [_evaluate(element, values) for element in elements]
-            return Unknown.VALUE if Unknown.VALUE in items else items
-        case ast.Call(func=ast.Name(id=name), args=arguments, keywords=[]):
-            return _call_if_known(name, [_evaluate(argument, values) for argument in arguments])
+            return _UNKNOWN if _UNKNOWN in items else items
+        case ast.Call(func=ast.Name(id=name), args=argument_nodes, keywords=[]):
+            arguments = [_evaluate(argument, values) for argument in argument_nodes]
+            return _UNKNOWN if _UNKNOWN in arguments else _call(name, arguments)
+        case _:
+            truth = _apply_operator(node, values)
+            return _UNKNOWN if truth is None else truth
 
+
+def _apply_operator(node: ast.expr, values: Mapping[str, str | None]) -> Truth:
+    match node:
         case ast.Compare(left=left, ops=[ast.Eq() | ast.NotEq() as operator], comparators=[right]):
-            is_equal = _are_equal(_evaluate(left, values), _evaluate(right, values))
-            truth = is_equal if isinstance(operator, ast.Eq) else negate(is_equal)
+            first = _evaluate(left, values)
+            second = _evaluate(right, values)
+            is_equal = None if _UNKNOWN in (first, second) else first == second
+            return is_equal if isinstance(operator, ast.Eq) else negate(is_equal)
         case ast.UnaryOp(op=ast.Not(), operand=operand):
-            truth = negate(_truth_of(operand, values))
+            return negate(_truth_of(operand, values))
         case ast.BoolOp(op=ast.And(), values=operands):
-            truth = all_hold(_truth_of(operand, values) for operand in operands)
+            return all_hold(_truth_of(operand, values) for operand in operands)
         case ast.BoolOp(op=ast.Or(), values=operands):
             all_fail = all_hold(negate(_truth_of(operand, values)) for operand in operands)
-            truth = negate(all_fail)
-    return Unknown.VALUE if truth is None else truth
+            return negate(all_fail)
+    return None
 
 
-def _are_equal(left: object, right: object) -> bool | None:
-    return None if Unknown.VALUE in (left, right) else left == right
-
-
-def _call_if_known(function: str, arguments: list[Any]) -> Any:
-    result: Any = Unknown.VALUE
-    if Unknown.VALUE in arguments:
-        return result
-
+def _call(function: str, arguments: list[Any]) -> Any:
+    """Return the result of a function of VRL or OTTL, or `_UNKNOWN` for any other call."""
+    result: Any = _UNKNOWN
     match function, arguments:
         case "exists", [value]:
             result = value is not None

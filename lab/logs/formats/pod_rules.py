@@ -1,16 +1,16 @@
-"""Describes the rules by which a config keeps or drops the lines of a pod.
+"""Describes the rules by which a shipper's config keeps or drops the lines of a pod.
 
-The plan applies these rules to the *writers*, the lab's pods that write the test's lines, to learn
-whether the shipper would ignore them. Each parser translates its filters into a `PodTest`. A test
-has three results: True, False, and None if the result depends on something that the lab does not
-know, such as a line's text.
+The lab's own pods, the *writers*, produce the log lines of a test. Before it starts, the lab checks
+whether the config would ignore them. Each parser translates its filters into a `PodTest` for that:
+
+    in_shop = field_matches("$kubernetes['namespace_name']", "^shop$")
+    in_shop.negated().holds(writers)  # True, unless the writers run in the namespace shop
 """
 
 import re
 import warnings
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from enum import Enum
 from itertools import chain
 from typing import Literal, NamedTuple
 
@@ -39,10 +39,9 @@ _PATH_PATTERNS: dict[FieldKind, str] = {
 """Fluent Bit, Fluentd, Vector, Filebeat and the Collector give these names to a pod's metadata."""
 
 
-class Unknown(Enum):
-    """Stands for a value that the lab does not know. None, in contrast, is known to be missing."""
-
-    VALUE = "unknown"
+Truth = bool | None
+"""This is the result of a test. None means that it depends on something that the lab does not
+know, such as a line's text."""
 
 
 class PodField(NamedTuple):
@@ -56,17 +55,20 @@ class PodField(NamedTuple):
 
     def value_of(self, writers: WriterPods) -> str | None:
         """Return the writers' value of this field, or None if they lack it."""
-        entries_by_kind = {
+        single_values = {
+            "namespace": writers.namespace,
+            "container": CONTAINER_NAME,
+            "controller kind": OWNER_KIND,
+            "controller name": WORKLOAD_NAME,
+        }
+        if self.kind in single_values:
+            return single_values[self.kind]
+
+        entries = {
             "label": writers.all_labels,
             "annotation": writers.annotations,
             "namespace label": writers.all_namespace_labels,
-            "namespace": {"": writers.namespace},
-            "container": {"": CONTAINER_NAME},
-            "controller kind": {"": OWNER_KIND},
-            "controller name": {"": WORKLOAD_NAME},
-        }
-        entries = entries_by_kind[self.kind]
-
+        }[self.kind]
         # Many programs replace the punctuation in keys, so the comparison ignores it.
         values = {with_underscores(key): value for key, value in entries.items()}
         return values.get(with_underscores(self.key))
@@ -74,7 +76,7 @@ class PodField(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class PodTest:
-    """Tests a pod. `PodTest()` is the test whose result is always unknown.
+    """A condition on a pod's metadata.
 
     Args:
         holds: returns the result for the writers.
@@ -82,7 +84,7 @@ class PodTest:
         texts: the values and patterns with which the test compares the fields.
     """
 
-    holds: Callable[[WriterPods], bool | None] = lambda _: None
+    holds: Callable[[WriterPods], Truth]
     fields: tuple[PodField, ...] = ()
     texts: tuple[str, ...] = ()
 
@@ -107,6 +109,7 @@ def pod_field(path: str) -> PodField | None:
 
     Both `$kubernetes['labels']['team']` and `.kubernetes.pod_labels.team` are the label team.
     """
+    # The programs write a path with dots or brackets. The Collector also puts a prefix before it.
     dotted = ".".join(re.findall(r"[^\s$.\[\]'\"]+", path))
     dotted = re.sub(r"^(?:resource\.attributes|resource|attributes)\.", "", dotted)
 
@@ -116,14 +119,19 @@ def pod_field(path: str) -> PodField | None:
     return None
 
 
-def unknown_test(rule: str) -> PodTest:
-    """Return the test for a script or setting that the lab cannot interpret.
+def undecidable(fields: tuple[PodField, ...] = ()) -> PodTest:
+    """Return a test whose result is always unknown, and which is known to look at `fields`."""
+    return PodTest(lambda _: None, fields)
 
-    The result is always unknown. Only a rule that mentions the container's name gets `fields`.
+
+def opaque_rule_test(rule: str) -> PodTest:
+    """Return the undecidable test for a script or setting that the lab cannot interpret.
+
+    If the rule mentions `container_name`, its fields are the kinds of metadata that it mentions.
     """
     if not re.search(r"(?i)container\W*_?name", rule):
-        return PodTest()
-    return PodTest(fields=tuple(PodField(kind) for kind in _PATH_PATTERNS if kind in rule.lower()))
+        return undecidable()
+    return undecidable(tuple(PodField(kind) for kind in _PATH_PATTERNS if kind in rule.lower()))
 
 
 def compiled(pattern: str) -> re.Pattern[str] | None:
@@ -133,6 +141,7 @@ def compiled(pattern: str) -> re.Pattern[str] | None:
     if has_posix_class or has_variable:
         return None
 
+    # Python only warns of some syntax that means something else in other languages, such as [a&&b].
     with warnings.catch_warnings(action="error"):
         try:
             return re.compile(pattern)
@@ -140,12 +149,12 @@ def compiled(pattern: str) -> re.Pattern[str] | None:
             return None
 
 
-def negate(result: bool | None) -> bool | None:
+def negate(result: Truth) -> Truth:
     """Return the opposite of a result. An unknown result stays unknown."""
     return None if result is None else not result
 
 
-def all_hold(results: Iterable[bool | None]) -> bool | None:
+def all_hold(results: Iterable[Truth]) -> Truth:
     """Return whether all results are true. One False decides, even if others are unknown."""
     distinct = set(results)
     if False in distinct:
@@ -169,10 +178,10 @@ def field_matches(path: str, pattern: str) -> PodTest:
     """Return the test that a record has a field at this path, in which the pattern is found."""
     field = pod_field(path)
     if field is None:
-        return PodTest()
+        return undecidable()
     expression = compiled(pattern)
     if expression is None:
-        return PodTest(fields=(field,))
+        return undecidable((field,))
 
     def holds(writers: WriterPods) -> bool:
         value = field.value_of(writers)

@@ -1,10 +1,9 @@
-"""Gives a parser the files, variables and arguments of a shipper's container.
+"""Gives a config parser the files, variables and arguments of a log shipper's container.
 
 A parser passes each *raw* setting, as the config writes it, to a method of `Reader`, which expands
-the variables and converts the result. The parser also states the setting's *role*, such as `port`
-or `password`, so that the lab can choose a fitting value for a variable that the input leaves
-unset. So reading a setting can add a variable to the container. The `record_*` methods collect the
-parser's findings in the reader's `Settings`. The *input* is the user's chart, manifests or config.
+the variables and converts the result. With FLUSH=5m, `reader.seconds("${FLUSH}", default=1.0)`
+returns 300.0. If the user's manifests leave a variable unset, reading it adds the variable to the
+container, with a value that fits its *role* (see `roles.py`).
 """
 
 import posixpath
@@ -12,27 +11,17 @@ import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
-from typing import Any, Literal, Protocol, get_args
+from typing import Any, Protocol
 
 from lab.core.units import parse_duration_s
-from lab.logs.deployment import RateLimit
-from lab.logs.formats.pod_rules import PodRule, PodTest, unknown_test
+from lab.logs.formats.roles import Role, role_at
 from lab.logs.formats.settings import InputFilters, LogPath, Settings
 from lab.logs.formats.text import Text, TextFile, list_entries, listed, mistake, where
-
-AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
-Role = (
-    Literal["", "brokers", "topic", "name_part", "port", "user", "password", "mechanism"]
-    | Literal["protocol", "logs", "log_folder", "state", "tuning", "file", "pem"]
-    | AddressRole
-)
-"""A role says what a variable is for, or is "" if unknown. A `name_part` is in a host or topic."""
-ADDRESS_ROLES: tuple[Role, ...] = get_args(AddressRole)
 
 FILES_MAX = 200
 """A config with more included files than this most likely includes itself."""
 TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
-"""This matches the absolute path of a certificate or a key."""
+"""This finds /certs/ca.pem, but not the end of https://host/ca.pem or of ${DIR}/ca.pem."""
 
 _NUMBER = re.compile(r"[0-9]{1,12}(\.[0-9]+)?")
 _TRUE_WORDS = ("true", "on", "yes", "1")
@@ -49,7 +38,7 @@ class Files(Protocol):
         """Return whether a file that was not found could be a part of the user's image."""
 
     def missing_object(self, path: str) -> str:
-        """Name the Secret or ConfigMap at a path if the input lacks it, or else return ""."""
+        """Name the Secret or ConfigMap at a path if the manifests lack it, or else return ""."""
 
 
 class Variables(Protocol):
@@ -77,9 +66,10 @@ class Surroundings:
 
 @dataclass(slots=True)
 class Reader:
-    """Holds the state of reading one config.
+    """Reads one config, and collects the parser's findings in `settings`.
 
     Args:
+        variable_pattern, image_files: come from the program's `Format`.
         defined: the variables that the config sets itself.
         opened: the files read so far in which the program expands variables.
         prefers_working_folder: whether `open` tries the working folder before the given folder.
@@ -98,43 +88,35 @@ class Reader:
     opened: list[TextFile] = field(default_factory=list)
     prefers_working_folder: bool = False
 
-    def look_up_other_variables(self) -> None:
-        """Expand all opened files, so that each unset variable gets a value, and note TLS paths."""
-        for file in self.opened:
-            for line in file.lines():
-                without_comment = Text(line.partition(" # ")[0], line.where)
-                self.settings.other_tls_paths += TLS_PATH.findall(self.value(without_comment))
-
-    def open(self, name: Any, folder: str = "", *, parsed: bool = True) -> list[TextFile]:
-        """Return the files that a config refers to. Refuse, or warn of, one that is missing.
-
-        Args:
-            name: a path or a glob pattern. Only a pattern or a file of the image may match nothing.
-            folder: the folder that a relative path starts in, if that is not the working folder.
-            parsed: whether the program expands variables in the file, which then joins `opened`.
-        """
-        path = self.path(name, folder)
-        may_be_elsewhere = self.prefers_working_folder and "*" not in path
-        if may_be_elsewhere and self._is_in_working_folder(name, path):
-            path = self.path(name)
-
-        files = self.files.find(path)
-        if not files:
-            self._report_missing(name, path)
-
-        if parsed:
-            self.opened += files
+    def open(self, name: Any, folder: str = "") -> list[TextFile]:
+        """Return the config files that a path or glob pattern names, and add them to `opened`."""
+        files = self.open_verbatim(name, folder)
+        self.opened += files
         if len(self.opened) > FILES_MAX:
             cause = f"the config includes itself, or more than {FILES_MAX} files"
             raise mistake(name, cause, "remove the include that is repeated")
         return files
 
-    def _is_in_working_folder(self, name: Any, fallback_path: str) -> bool:
-        path = self.path(name)
-        is_in_image = self._is_image_file(path) and self.files.may_be_in_image(path)
-        if self.files.find(path):
-            return True
-        return is_in_image and not self.files.find(fallback_path)
+    def open_verbatim(self, name: Any, folder: str = "") -> list[TextFile]:
+        """Return files in which the program expands no variables, such as scripts.
+
+        A relative name starts in `folder`, or in the working folder if none is given.
+        """
+        path = self.path(name, folder)
+        if self.prefers_working_folder and "*" not in path:
+            path = self._first_existing(self.path(name), path)
+
+        files = self.files.find(path)
+        if not files:
+            self._report_missing(name, path)
+        return files
+
+    def _first_existing(self, preferred: Text, fallback: Text) -> Text:
+        """Choose between two paths. A file that the lab can see wins over one in the image."""
+        if self.files.find(preferred):
+            return preferred
+        is_in_image = self._is_image_file(preferred) and self.files.may_be_in_image(preferred)
+        return preferred if is_in_image and not self.files.find(fallback) else fallback
 
     def _is_image_file(self, path: str) -> bool:
         return any(fnmatchcase(path, pattern) for pattern in self.image_files)
@@ -169,7 +151,8 @@ class Reader:
         return Text(expanded, where(raw))
 
     def _expand(self, match: re.Match[str], raw: str, role: Role) -> str:
-        # A pattern with several alternatives numbers its groups: name, name2.
+        """Return the text for one match of `variable_pattern`, such as ${HOST:-localhost}."""
+        # Group names must be unique, so a pattern with two alternatives has `name` and `name2`.
         groups = {
             group.rstrip("0123456789"): text
             for group, text in match.groupdict().items()
@@ -185,7 +168,8 @@ class Reader:
         if name not in self.defined:
             return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
 
-        # Hide the definition meanwhile: it may refer to the container's variable of that name.
+        # In `@SET HOST=${HOST}`, the right side is the container's variable. So the definition is
+        # hidden while it is expanded.
         definition = self.defined.pop(name)
         value = self.value(definition, role)
         self.defined[name] = definition
@@ -231,7 +215,19 @@ class Reader:
         return Text("/" + posixpath.normpath(path).lstrip("/"), where(raw))
 
     def options(self, *names: str) -> list[str]:
+        """Return the values that the container's arguments give to any of these options."""
         return list(option_values(self.arguments, names))
+
+    def require_variable(self, name: Text) -> None:
+        """Give a variable a value if it is unset, because the program reads it by itself."""
+        self.variables.get(name, role="", default=None)
+
+    def look_up_other_variables(self) -> None:
+        """Expand all opened files, so that each unset variable gets a value, and note TLS paths."""
+        for file in self.opened:
+            for line in file.lines():
+                without_comment = Text(line.partition(" # ")[0], line.where)
+                self.settings.other_tls_paths += TLS_PATH.findall(self.value(without_comment))
 
     def record_file_input(
         self,
@@ -253,68 +249,6 @@ class Reader:
             self.settings.state_folders.append(str(self.path(folder, role="state")))
         if file and isinstance(file, str):
             self.settings.state_files.append(str(self.path(file, role="state")))
-
-    def record_flush_delay(self, seconds: float) -> None:
-        self.settings.flush_s = max(self.settings.flush_s, seconds)
-
-    def record_retry_pause(self, seconds: float) -> None:
-        self.settings.retry_pause_s = max(self.settings.retry_pause_s, seconds)
-
-    def record_filter(
-        self,
-        title: str,
-        place: Any,
-        rule: Any = "",
-        *,
-        samples: bool = False,
-        keeps: PodTest | None = None,
-    ) -> None:
-        """Record a setting that drops lines on purpose.
-
-        Args:
-            title: the filter's name in messages, such as "filter grep".
-            place: a value that knows the filter's file and line.
-            rule: the filter's options or code, which are searched for a pod's metadata.
-            samples: whether the filter may be a sampler.
-            keeps: tests whether the filter keeps a pod's lines, if the parser can tell.
-        """
-        self.settings.filters.append(f"The {title} ({where(place)}) can drop lines on purpose.")
-        self.settings.samples |= samples
-
-        keeps = keeps or unknown_test(str(rule))
-        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
-            self.settings.pod_rules.append(PodRule(Text(title, where(place)), keeps))
-
-    def record_rate_limit(self, lines: float, window_s: float) -> None:
-        """Record a filter that lets this many lines pass in each window."""
-        if lines > 0 and window_s > 0:
-            self.settings.rate_limits.append(RateLimit(lines / window_s, window_s))
-
-
-def role_at(match: re.Match[str], role: Role) -> Role:
-    """Return the role of a matched variable, which may be only a part of a setting with `role`.
-
-    In the URL "http://${HOST}:${PORT}", the first variable is a `name_part` and the second a port.
-    """
-    setting = match.string
-    start, end = match.span()
-    starts_entry = setting[max(start - 1, 0) : start] in ("", ",", " ", '"', "'", "[")
-    ends_entry = setting[end : end + 1] in ("", ",", " ", '"', "'", "]")
-    is_whole_entry = starts_entry and ends_entry
-
-    if role in ADDRESS_ROLES and not is_whole_entry:
-        if setting.startswith("@", end):
-            return "password"
-        precedes_path = setting.startswith("/", end)
-        if setting.endswith(":", 0, start) and (ends_entry or precedes_path):
-            return "port"
-        return "url" if starts_entry and precedes_path else "name_part"
-
-    if role in ("brokers", "topic") and not is_whole_entry:
-        return "name_part"
-    if role in ("logs", "log_folder", "state", "file") and not starts_entry:
-        return ""
-    return "log_folder" if role == "logs" and not ends_entry else role
 
 
 def option_values(arguments: Sequence[str], names: Sequence[str]) -> Iterator[str]:

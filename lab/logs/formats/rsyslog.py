@@ -18,17 +18,18 @@ from lab.logs.formats.text import Text, TextFile
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.urls import Url
 
-_STRING = r"\"(?:\\.|[^\"\\])*+\"|`[^`]*`"
+_STRING = r"\"(?:\\.|[^\"\\])*+\"|`[^`]*`"  # This matches "text" or `echo $NAME`.
 _STATEMENT = re.compile(
     rf"#.*|{_STRING}"  # Comments and strings match too, so that no statement is found in them.
     rf"|\b(?P<kind>input|action|global|include)\((?P<body>(?:{_STRING}|#.*|[^()\"`#])*+)\)"
 )
 _PARAMETER = re.compile(rf"\b([\w.]+)\s*=\s*({_STRING}|\[(?:{_STRING}|[\s,])*+\])")
+"""This matches the name and the value of `topic="logs"` or `broker=["a", "b"]`."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Statement:
-    """Holds a statement. `lists` has all values of each parameter, by its name in lower case."""
+    """Holds a statement. `lists` has all values of each parameter: {"broker": ["a", "b"]}."""
 
     kind: str
     lists: dict[str, list[Text]]
@@ -73,8 +74,9 @@ def _parse_parameters(body: str, place: str) -> dict[str, list[Text]]:
 
 
 def _unquote(string: str) -> str:
-    """Return the content of "text", or the variable in `echo $NAME`."""
-    return string.removeprefix("`echo ")[:-1].removeprefix('"')
+    """Return the content of "text", or $NAME for `echo $NAME`."""
+    without_closing_quote = string[:-1]
+    return without_closing_quote.removeprefix("`echo ").removeprefix('"')
 
 
 def _read_input_or_action(reader: Reader, module: Text, statement: _Statement) -> None:
@@ -106,20 +108,20 @@ def _http_output(reader: Reader, module: Text, action: _Statement) -> http.HttpO
         kind=kind,
         urls=action.lists.get("server", "localhost"),
         url_role="host",
-        port=reader.port(reader.value(parameters.get("serverport"), "port"), default_port),
+        port=reader.port(reader.value(parameters.get("serverport"), role="port"), default_port),
         tls=reader.flag(parameters.get("usehttps"), default=module == "omhttp"),
         tls_files=tls_settings(parameters, "tls.cacert", "tls.mycert", "tls.myprivkey"),
         user=parameters.get("uid"),
         password=parameters.get("pwd"),
         headers=[*http.header_lines(action.lists.get("httpheaders")), header],
-        retry_pause_s=reader.seconds(parameters.get("action.resumeintervalmax"), 1800.0),
+        retry_pause_s=reader.seconds(parameters.get("action.resumeintervalmax"), default=1800.0),
     )
 
 
 def _read_kafka_action(reader: Reader, module: Text, action: _Statement) -> None:
     parameters = action.parameters
     is_dynamic = reader.flag(parameters.get("dynatopic"))
-    topic = Text("*") if is_dynamic else reader.value(parameters.get("topic"), "topic")
+    topic = Text("*") if is_dynamic else reader.value(parameters.get("topic"), role="topic")
     output = kafka.KafkaOutput(module, action.lists.get("broker"), [topic])
 
     options = {"security.protocol": "PLAINTEXT"}

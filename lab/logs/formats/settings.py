@@ -1,16 +1,17 @@
-"""Defines what the lab learns from a shipper's config.
+"""Defines what the lab learns from a log shipper's config.
 
-Every parser fills the same `Settings`, so the code that plans a test needs no knowledge of the
-config's format. A *route* is a key that is equal for the outputs that get the same lines.
+The parsers of all programs fill the same `Settings`, so the code that plans a test does not depend
+on the config's format. All paths are absolute paths in the shipper's container.
 """
 
 import math
+import re
 from dataclasses import dataclass, field
-from typing import Literal
+from typing import Any, Literal
 
 from lab.logs.deployment import BrokerAddress, Output, RateLimit
-from lab.logs.formats.pod_rules import PodRule
-from lab.logs.formats.text import Text
+from lab.logs.formats.pod_rules import PodRule, PodTest, opaque_rule_test
+from lab.logs.formats.text import Text, where
 
 TlsRole = Literal["ca", "certificate", "key"]
 
@@ -30,22 +31,18 @@ class TlsFile:
 
 @dataclass(frozen=True, slots=True)
 class InputFilters:
-    """Holds the settings by which an input skips files that its glob patterns match.
+    """Says which matches of its glob patterns an input skips. The defaults skip nothing."""
 
-    The defaults skip nothing.
-
-    Args:
-        pod_labels, namespace_labels, pod_fields: Kubernetes selectors.
-        included_files, excluded_files: regular expressions for a file's path.
-        follows_links: whether the input reads files that are symbolic links.
-    """
-
+    # Kubernetes selectors, such as "app=shop"
     pod_labels: str = ""
     namespace_labels: str = ""
     pod_fields: str = ""
+
+    # Regular expressions for a file's path
     included_files: tuple[Text, ...] = ()
     excluded_files: tuple[Text, ...] = ()
-    follows_links: bool = True
+
+    follows_links: bool = True  # The input also reads files that are symbolic links.
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,93 +56,107 @@ class LogPath:
 
 @dataclass(frozen=True, slots=True)
 class OtherOutput:
-    """Describes an output that the lab cannot serve.
+    """Describes an output that the lab cannot serve."""
 
-    Args:
-        title: the output's type and host, such as "forward to logs.example".
-        reason: a clause, such as "the lab has no server for its protocol".
-        advice: what the user can try.
-    """
-
-    title: Text
-    reason: str
+    title: Text  # An example is "forward to logs.example".
+    reason: str  # An example is "the lab has no server for its protocol".
     advice: str
 
 
 @dataclass(slots=True)
 class Settings:
-    """Collects what a config says. Paths are absolute paths in the container.
+    """Collects what a config says about the shipper's inputs, filters and outputs."""
 
-    Args:
-        brokers: the addresses of all Kafka outputs.
-        topics: the topics for log lines; `*` stands for a part that is computed at run time.
-        tls_files: the certificates and keys of the outputs that the lab serves.
-        other_tls_paths: the paths of certificates and keys anywhere in the config.
-        public_ca: whether an output checks its server against the image's trust store.
-        server_names: further names that the servers' certificate must have.
-        outputs: the Kafka outputs for log lines.
-        http_outputs: the HTTP and gRPC outputs for log lines that the lab serves.
-        secrets: the passwords, tokens and headers with which the HTTP outputs log in.
-        outputs_share_lines: whether each line goes to only one of several outputs, in turn or
-            after a failure.
-        lines_by_route: patterns for the lines that the outputs with a route can get. Outputs whose
-            patterns overlap can get the same lines, and a route that is not listed can get any.
-        log_paths: the files that the shipper reads.
-        needed_annotation: the annotation that a pod must have set to true for its log to be read.
-        other_inputs: the kinds of the inputs that read no files.
-        other_outputs: the outputs for log lines that the lab cannot serve.
-        state_folders: the folders for offsets and buffers.
-        state_files: the single files for offsets.
-        flush_s: the longest time for which the shipper holds a line back.
-        discovery_s: the longest time until the shipper notices a new file.
-        filters: a sentence for each setting that drops lines on purpose.
-        pod_rules: the filters that look at a pod's namespace, labels, annotations or container.
-        samples: whether a filter may drop lines by chance or by a count.
-        rate_limits: the limits of the filters that drop the lines above a rate.
-        untested: a sentence for each risk in the config that no scenario can show.
-        retry_pause_s: the longest pause between an output's retries.
-        line_age_s_max: the time after which a Kafka output gives a line up.
-        metrics_port: the port of the shipper's own metrics.
-        components: the needed plugins as SECTION.TYPE, which the lab's smaller builds may lack.
-        warnings: a sentence for each thing that may not work in the lab.
-        start_failures: a sentence for each reason why the official image cannot start.
-        bulk_settings_off: each Suppress_Type_Name or Replace_Dots that is off in Fluent Bit.
-        indexes_pod_labels: whether Vector sends the pods' labels to Elasticsearch unchanged.
-    """
-
-    brokers: list[BrokerAddress] = field(default_factory=list)
-    topics: list[str] = field(default_factory=list)
-    tls_files: list[TlsFile] = field(default_factory=list)
-    other_tls_paths: list[str] = field(default_factory=list)
-    public_ca: bool = False
-    server_names: list[str] = field(default_factory=list)
-    outputs: list[Output] = field(default_factory=list)
-    http_outputs: list[Output] = field(default_factory=list)
-    secrets: set[str] = field(default_factory=set, repr=False)
-    outputs_share_lines: bool = False
-    lines_by_route: dict[str, list[str]] = field(default_factory=dict)
+    # Inputs, and the state that they keep
     log_paths: list[LogPath] = field(default_factory=list)
-    needed_annotation: Text | None = None
-    other_inputs: list[Text] = field(default_factory=list)
-    other_outputs: list[OtherOutput] = field(default_factory=list)
-    state_folders: list[str] = field(default_factory=list)
+    other_inputs: list[Text] = field(default_factory=list)  # These types of input read no files.
+    needed_annotation: Text | None = None  # A pod's log is read only if it has this set to true.
+    state_folders: list[str] = field(default_factory=list)  # These hold offsets and buffers.
     state_files: list[str] = field(default_factory=list)
-    flush_s: float = 0.0
-    discovery_s: float = 0.0
-    filters: list[str] = field(default_factory=list)
-    pod_rules: list[PodRule] = field(default_factory=list)
-    samples: bool = False
+
+    # Filters
+    filters: list[str] = field(default_factory=list)  # Each sentence names one that drops lines.
+    pod_rules: list[PodRule] = field(default_factory=list)  # These depend on a pod's metadata.
+    samples: bool = False  # A filter may drop lines by chance or by a count.
     rate_limits: list[RateLimit] = field(default_factory=list)
-    untested: list[str] = field(default_factory=list)
-    retry_pause_s: float = 0.0
-    line_age_s_max: float = math.inf
+
+    # Outputs to Kafka
+    outputs: list[Output] = field(default_factory=list)
+    brokers: list[BrokerAddress] = field(default_factory=list)
+    topics: list[str] = field(default_factory=list)  # `*` is a part that is computed at run time.
+
+    # Outputs over HTTP or gRPC, and those that the lab cannot serve
+    http_outputs: list[Output] = field(default_factory=list)
+    secrets: set[str] = field(default_factory=set, repr=False)  # The HTTP logins contain these.
+    other_outputs: list[OtherOutput] = field(default_factory=list)
+
+    # Routing
+    outputs_share_lines: bool = False  # Each line goes to one output, by round robin or failover.
+    lines_by_route: dict[str, list[str]] = field(default_factory=dict)
+    """Outputs that get the same lines have the same *route*. This maps a route to glob patterns
+    for its lines, as in {"kube.*": ["kube.*"]}. Routes whose patterns overlap can get the same
+    lines, and a route that is not listed can get any line."""
+
+    # TLS
+    tls_files: list[TlsFile] = field(default_factory=list)  # The served outputs need these.
+    other_tls_paths: list[str] = field(default_factory=list)  # These are anywhere in the config.
+    public_ca: bool = False  # An output checks its server against the image's trust store.
+    server_names: list[str] = field(default_factory=list)  # The certificate also needs these names.
+
+    # Timing
+    discovery_s: float = 0.0  # The shipper notices a new file within this time.
+    flush_s: float = 0.0  # It holds a line back for at most this time.
+    retry_pause_s: float = 0.0  # This is the longest pause between retries.
+    line_age_s_max: float = math.inf  # A Kafka output drops a line of this age.
+
+    # Sentences for the user
+    warnings: list[str] = field(default_factory=list)  # These things may not work in the lab.
+    untested: list[str] = field(default_factory=list)  # No scenario can show these risks.
+    start_failures: list[str] = field(default_factory=list)  # The official image cannot start.
+
+    # Details of the program
     metrics_port: int | None = None
     components: set[str] = field(default_factory=set)
-    warnings: list[str] = field(default_factory=list)
-    start_failures: list[str] = field(default_factory=list)
+    """The config needs these plugins, written as SECTION.TYPE. A smaller build may lack them."""
     bulk_settings_off: list[Text] = field(default_factory=list)
-    indexes_pod_labels: bool = False
+    """This lists each Suppress_Type_Name or Replace_Dots that is off in Fluent Bit."""
+    indexes_pod_labels: bool = False  # Vector sends the pods' labels to Elasticsearch unchanged.
 
     @property
     def log_patterns(self) -> list[Text]:
         return [path.pattern for path in self.log_paths]
+
+    def add_flush_delay(self, seconds: float) -> None:
+        self.flush_s = max(self.flush_s, seconds)
+
+    def add_retry_pause(self, seconds: float) -> None:
+        self.retry_pause_s = max(self.retry_pause_s, seconds)
+
+    def add_rate_limit(self, lines: float, window_s: float) -> None:
+        if lines > 0 and window_s > 0:
+            self.rate_limits.append(RateLimit(lines / window_s, window_s))
+
+    def add_filter(
+        self,
+        title: str,
+        place: Any,
+        rule: Any = "",
+        *,
+        samples: bool = False,
+        keeps: PodTest | None = None,
+    ) -> None:
+        """Record a setting that drops lines on purpose.
+
+        Args:
+            title: the filter's name in messages, such as "filter grep".
+            place: a value that knows the filter's file and line.
+            rule: the filter's options or code, which are searched for a pod's metadata.
+            samples: whether the filter may be a sampler.
+            keeps: tests whether the filter keeps a pod's lines, if the parser can tell.
+        """
+        self.filters.append(f"The {title} ({where(place)}) can drop lines on purpose.")
+        self.samples |= samples
+
+        keeps = keeps or opaque_rule_test(str(rule))
+        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
+            self.pod_rules.append(PodRule(Text(title, where(place)), keeps))

@@ -1,8 +1,10 @@
 """Reads the configs of syslog-ng.
 
-A config consists of blocks, such as `destination d { ... };`. A block holds *drivers*, such as
-`kafka(topic("logs"))`, whose options have the same form. The parser keeps a stack of the open
-brackets, and turns blocks, drivers and options alike into a tree of `_Call`.
+    destination d_logs { kafka(topic("logs")); };
+
+Here `destination` is a block, `kafka` is a *driver*, and `topic` is an option. All three are a name
+before a bracket, so the parser turns them alike into a tree of `_Call`. The default values in this
+module are those of syslog-ng.
 """
 
 import posixpath
@@ -18,9 +20,12 @@ from lab.logs.formats.text import NESTING_MAX, Text, TextFile, mistake
 from lab.logs.formats.tls import tls_settings
 
 _TOKEN = re.compile(
-    r"(?P<skip>\s+|#.*|=>|,)|@(?P<pragma>.*)"
+    r"(?P<skip>\s+|#.*|=>|,)"  # space, a comment, or a separator of values
+    r"|@(?P<pragma>.*)"  # a line such as @include "conf.d"
     r"|\"(?P<double>(?:\\.|[^\"\\])*+)\"|'(?P<single>[^']*)'"
-    r"|(?P<sign>[(){};])|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)|(?P<stray>.)"
+    r"|(?P<sign>[(){};])"
+    r"|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)"
+    r"|(?P<stray>.)"  # a quote that is not closed
 )
 _OPENING_BRACKETS = {")": "(", "}": "{"}
 _LOCAL_DESTINATIONS = ("file", "pipe", "stdout", "usertty", "channel", "log")
@@ -34,7 +39,7 @@ _HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
     "opentelemetry": "otlp-grpc",
 }
 """With None, the URL tells the protocol. loki() is missing, as it speaks Loki's own gRPC."""
-_COMPUTED_TOPIC_PART = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"
+_COMPUTED_TOPIC_PART = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"  # These are ${HOST}, $(...) and $HOST.
 
 
 @dataclass(slots=True, repr=False)
@@ -76,9 +81,9 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     # The default pause does not apply to Kafka, because librdkafka retries by itself.
     pauses = root.options("time-reopen")
     if not pauses and reader.settings.http_outputs:
-        reader.record_retry_pause(60.0)
+        reader.settings.add_retry_pause(60.0)
     for pause in pauses:
-        reader.record_retry_pause(reader.seconds(pause, 0.0))
+        reader.settings.add_retry_pause(reader.seconds(pause, default=0.0))
 
     persist_files = reader.options("-R", "--persist-file")
     folder = posixpath.dirname(persist_files[-1]) if persist_files else "/var/lib/syslog-ng"
@@ -136,18 +141,20 @@ def _apply_punctuation(stack: list[_Call], sign: Text, words: list[Text]) -> Non
 
 
 def _define_or_include(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
-    if define := re.match(r"define\s+([\w-]+)\s+\"?([^\"]*)", line):
-        reader.defined[define[1]] = Text(define[2].strip(), line.where)
+    """Apply `@define NAME "value"` or `@include "path"`. `line` is the text after the @."""
+    if define := re.match(r"define\s+(?P<name>[\w-]+)\s+\"?(?P<value>[^\"]*)", line):
+        reader.defined[define["name"]] = Text(define["value"].strip(), line.where)
         return
 
     # The SCL is syslog-ng's own library of drivers.
-    include = re.match(r"include\s+[\"']?([^\"'\s]+)", line)
-    if not include or re.match(r"scl[./]|`scl-root`", include[1]):
+    include = re.match(r"include\s+[\"']?(?P<path>[^\"'\s]+)", line)
+    if not include or re.match(r"scl[./]|`scl-root`", include["path"]):
         return
 
-    # A folder, such as "conf/" or "conf.d", stands for all its files.
-    name = include[1] + "*" if include[1].endswith(("/", ".d")) else include[1]
-    for file in reader.open(Text(name.replace(".d*", ".d/*"), line.where), folder):
+    pattern = include["path"]
+    if pattern.endswith(("/", ".d")):  # A folder, such as "conf/" or "conf.d", means all its files.
+        pattern += "*"
+    for file in reader.open(Text(pattern.replace(".d*", ".d/*"), line.where), folder):
         _parse(reader, file, parent)
 
 
@@ -158,15 +165,16 @@ def _read_block(reader: Reader, block: _Call) -> None:
         elif block.name == "source":
             _read_source(reader, driver)
         elif block.name == "log" and driver.name == "filter":
-            reader.record_filter("filter", driver.name)
+            reader.settings.add_filter("filter", driver.name)
 
 
 def _read_source(reader: Reader, driver: _Call) -> None:
-    discovery_s = reader.seconds(driver.option("follow-freq"), 1.0)
+    discovery_s = reader.seconds(driver.option("follow-freq"), default=1.0)
     if driver.name == "file":
         reader.record_file_input(driver.values[:1], discovery_s=discovery_s)
     elif driver.name in ("wildcard-file", "kubernetes"):
-        folder = reader.value(driver.option("base-dir"), "log_folder", "/var/log/containers")
+        base_dir = driver.option("base-dir")
+        folder = reader.value(base_dir, role="log_folder", default="/var/log/containers")
         names = reader.value(driver.option("filename-pattern"), default="*.log")
         separator = "/**/" if reader.flag(driver.option("recursive")) else "/"
         pattern = Text(folder + separator + names, driver.name.where)
@@ -200,7 +208,7 @@ def _http_output(reader: Reader, driver: _Call) -> http.HttpOutput | None:
         password=driver.option("password"),
         headers=http.header_lines(options.get("headers")),
         token=("Splunk", driver.option("token")),
-        flush_s=reader.seconds(driver.option("batch-timeout"), 0.0, unit_s=0.001),
+        flush_s=_batch_timeout_s(reader, driver),
     )
 
 
@@ -221,7 +229,11 @@ def _read_kafka_destination(reader: Reader, driver: _Call) -> None:
     kafka.apply_librdkafka_options(reader, output, options)
 
     kafka.add_output(reader, output)
-    reader.record_flush_delay(reader.seconds(driver.option("batch-timeout"), 0.0, unit_s=0.001))
+    reader.settings.add_flush_delay(_batch_timeout_s(reader, driver))
+
+
+def _batch_timeout_s(reader: Reader, driver: _Call) -> float:
+    return reader.seconds(driver.option("batch-timeout"), default=0.0, unit_s=0.001)
 
 
 SYSLOG_NG = Format(

@@ -4,10 +4,10 @@ A parser picks the three settings with `tls_settings`. `kafka.py` and `http.py` 
 with `tls_files`, so that the lab can supply its own files in their place.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Any
 
-from lab.logs.formats.reader import Reader, Role
+from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import TlsFile, TlsRole
 from lab.logs.formats.text import listed, mistake
 
@@ -34,20 +34,30 @@ def tls_settings(settings: Mapping[str, Any], ca: str, certificate: str, key: st
 
 
 def tls_files(reader: Reader, paths: TlsSettings, texts: TlsSettings) -> list[TlsFile]:
-    """Return an output's files. `paths` holds paths or PEM text, and `texts` only PEM text."""
-    return _resolve(reader, paths, "file") + _resolve(reader, texts, "pem")
+    """Return an output's certificates and keys.
+
+    `paths` has settings such as `ca_file`, which hold a path, or in some programs PEM text.
+    `texts` has settings such as `ca_pem`, which must hold PEM text.
+    """
+    return [*_files_of_paths(reader, paths), *_files_of_texts(reader, texts)]
 
 
-def _resolve(reader: Reader, settings: TlsSettings, variable_role: Role) -> list[TlsFile]:
-    files = []
+def _files_of_paths(reader: Reader, settings: TlsSettings) -> Iterator[TlsFile]:
     for role, raw in settings.items():
         for entry in listed(raw):
-            value = reader.value(entry, variable_role)
+            value = reader.value(entry, role="file")
             if "-----BEGIN" in value:
-                files.append(TlsFile(role, str(value)))
-            elif value and variable_role == "pem":
+                yield TlsFile(role, str(value))
+            elif value and value not in _TRUST_STORES:
+                yield TlsFile(role, str(reader.path(value)))
+
+
+def _files_of_texts(reader: Reader, settings: TlsSettings) -> Iterator[TlsFile]:
+    for role, raw in settings.items():
+        for entry in listed(raw):
+            value = reader.value(entry, role="pem")
+            if "-----BEGIN" in value:
+                yield TlsFile(role, str(value))
+            elif value:
                 cause = f"the inline {role} of the output is not PEM text"
                 raise mistake(raw, cause, "give PEM text, a variable or a file")
-            elif value and value not in _TRUST_STORES:
-                files.append(TlsFile(role, str(reader.path(value))))
-    return files

@@ -1,7 +1,12 @@
-"""Merges the files of a config into one tree of settings, each of which knows its file and path.
+"""Merges the files of a shipper's config into one tree that remembers where each setting is.
 
-The plan reads this tree, and the fixes edit it. For example, `root["service"]["flush"].set(1)`
-changes nothing itself, but returns the `ConfigEdit` that would change the right file.
+The tree serves both to read a setting and to propose a change of it:
+
+    flush = root["service"]["flush"]
+    flush.seconds(default=1.0)  # 5.0
+    flush.set(1)                # [ConfigEdit("/etc/main.yaml", "set", ("service", "flush"), 1)]
+
+`set`, `add` and `remove` change nothing. They return edits, which `lab shipper fix` applies.
 """
 
 from collections.abc import Callable, Iterator
@@ -9,7 +14,8 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from lab.core.units import parse_size
-from lab.logs.formats.reader import Reader, Role
+from lab.logs.formats.reader import Reader
+from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text, where
 
 KeyPath = tuple[str | int, ...]
@@ -44,7 +50,8 @@ class Syntax:
 
     Args:
         reader: expands the variables.
-        names: returns the usual spelling of a key, or several names if it stands for nested keys.
+        names: turns a key of a file into the names of nested settings. For example, "Mem_Buf_Limit"
+            is ["mem_buf_limit"] in Fluent Bit, and "queue.disk" is ["queue", "disk"] in Filebeat.
         has_dotted_keys: whether new nested keys are written as one key with dots.
     """
 
@@ -65,7 +72,7 @@ class Setting:
         path: the setting's place in that file.
         value: what the file has there.
         children: the settings below this one, from all files.
-        places: each file and path at which the setting is written.
+        places: each file and path at which the setting is written, also if a later one wins.
         is_written: false for a group of the program's built-in defaults, which the file would
             have to spell out.
     """
@@ -101,7 +108,7 @@ class Setting:
         return self
 
     def below(self, key: str | int) -> "Setting":
-        """Return the setting for a key as a file spells it, and add it to the tree if it is new."""
+        """Return the child for a key as a file spells it. Unlike indexing, this adds a new one."""
         names: list[str | int] = [key]
         if isinstance(key, str):
             names = [Text(name, where(key)) for name in self.syntax.names(key)]
@@ -174,19 +181,19 @@ class Setting:
 
     def remove(self) -> list[ConfigEdit]:
         """Return the edits that delete the setting, with all that is below it, from every file."""
-        places = []
-        for setting in self.walk():
-            places += setting.places
+        places = [place for setting in self.walk() for place in setting.places]
 
+        # Deleting ("queue",) also deletes ("queue", "disk") in the same file. A key that is spelt
+        # "queue.disk" is not below it in the file, and needs an edit of its own.
         edits = []
         for file, path in places:
             parents = (path[:length] for length in range(len(path)))
-            is_removed_with_parent = any((file, parent) in places for parent in parents)
-            if not is_removed_with_parent:
+            if not any((file, parent) in places for parent in parents):
                 edits.append(ConfigEdit(file, "remove", path))
         return edits
 
     def walk(self) -> Iterator["Setting"]:
+        """Yield this setting and all settings below it."""
         yield self
         for child in self.children.values():
             yield from child.walk()

@@ -13,20 +13,28 @@ from urllib.parse import unquote
 from lab.logs.deployment import OutputKind
 from lab.logs.formats.text import Text, mistake, where
 
+# This splits "https://user:secret@logs.example:9200/_bulk". Every part but the host is optional.
 _URL = re.compile(
-    r"(?:(?P<scheme>https?|grpcs?)://|dns:///?)?"
+    r"(?:(?P<scheme>https?|grpcs?)://|dns:///?)?"  # gRPC also accepts dns:///HOST:PORT.
     r"(?:(?P<login>[^\s/]*)@)?"
     r"(?P<host>[^\s:/?#@]*)(?::(?P<port>[0-9]{1,5}))?"
     r"(?P<path>[/?#].*)?",
     re.IGNORECASE | re.ASCII,
 )
-_URL_IN_TEXT = re.compile(  # This matches a URL, or a host with a port of `_KIND_BY_PORT`.
-    r"(?i)\b(?:https?|grpcs?)://[^\s\"'`<>,;\\]+"
-    r"|(?<![\w.:/@$}{)-])[a-z0-9][\w.-]{0,252}:(?:9200|4317|4318)(?![\w.:-])"
+_URL_IN_TEXT = re.compile(
+    r"""
+    \b(?:https?|grpcs?)://[^\s"'`<>,;\\]+  # A URL ends at a space, a quote or a separator.
+    |                                      # Without a scheme, as in logs.example:9200,
+    (?<![\w.:/@$}{)-])                     # the host must not continue a name, path or variable,
+    [a-z0-9][\w.-]{0,252}
+    :(?:9200|4317|4318)(?![\w.:-])         # and the port must be one of _KIND_BY_PORT.
+    """,
+    re.IGNORECASE | re.VERBOSE,
 )
-_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
-_HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?:{_LABEL}\.)*(?![0-9]+$){_LABEL}")
-"""Kubernetes accepts these as host aliases. The last label is no number, as in "10.0.0.256"."""
+_DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
+_HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?:{_DNS_LABEL}\.)*(?![0-9]+$){_DNS_LABEL}")
+"""Kubernetes accepts these names as host aliases: up to 253 characters, in labels with dots between
+them. The last label must not be a number, so the invalid address 10.0.0.256 is not a name."""
 
 _KIND_BY_PATH: dict[str, OutputKind] = {
     r"/loki/api/v1/push\b|/api/prom/push\b": "loki",
@@ -85,7 +93,9 @@ def parse_url(text: str) -> Url:
         raise mistake(place, cause, "for the test, give it a fixed host name")
 
     is_valid_host = _ipv4_address(host) or _HOST_NAME.fullmatch(host)
-    if not match or not is_valid_host or not _is_valid_port(match["port"]):
+    port = int(match["port"]) if match and match["port"] else None
+    is_valid_port = port is None or 0 < port < 65536
+    if not (match and is_valid_host and is_valid_port):
         cause = "its address is not a URL or HOST:PORT with a name or an IPv4 address"
         raise mistake(place, cause, "correct the address")
     if _is_local(host):
@@ -96,21 +106,19 @@ def parse_url(text: str) -> Url:
             "name the server as in production; any other name or IPv4 address works",
         )
 
-    port = int(match["port"]) if match["port"] else None
     tls = match["scheme"].lower().endswith("s") if match["scheme"] else None
     user, _, password = (match["login"] or "").partition(":")
     return Url(host, port, tls, match["path"] or "", unquote(user), unquote(password))
 
 
 def urls_in(line: Text) -> Iterator[Text]:
-    """Yield each URL, or HOST:PORT with a well-known port, in a line of any language."""
+    """Yield the addresses in a line of any config language, except those in a comment.
+
+    The line `hosts = ["es:9200", "https://b/_bulk"]  # http://old` has es:9200 and https://b/_bulk.
+    """
     without_comment = re.split(r"(?:^|\s)(?:#|//)", line, maxsplit=1)[0]
     for url in _URL_IN_TEXT.findall(without_comment):
         yield Text(url.rstrip(")]}"), line.where)
-
-
-def _is_valid_port(digits: str | None) -> bool:
-    return digits is None or 0 < int(digits) < 65536
 
 
 def _is_local(host: str) -> bool:

@@ -3,6 +3,7 @@
 A config is a graph of *components*: sources, transforms and sinks. Each transform or sink names the
 components before it in its `inputs`. Sinks with the same inputs get the same lines, so they share a
 *route*, which is the list of these names. Sources and transforms are the *producers*.
+The default values in this module are those of Vector.
 """
 
 import re
@@ -34,10 +35,11 @@ _HTTP_SINKS: dict[str, OutputKind | None] = {
 _DROPPING_TRANSFORMS = ("filter", "sample", "throttle", "dedupe")
 _LABEL_FIELDS = {"kubernetes", "kubernetes.pod_labels"}
 _CHANGES_LABELS = re.compile(
-    r"(?m)pod_labels|(?:^|[;{])\s*"
-    r"(?:del\(\s*\.kubernetes\s*[,)]|\.(?:kubernetes)?\s*=(?!=|\s*merge))"
+    r"(?m)pod_labels"
+    r"|(?:^|[;{])\s*del\(\s*\.kubernetes\s*[,)]"  # del(.kubernetes)
+    r"|(?:^|[;{])\s*\.(?:kubernetes)?\s*=(?!=|\s*merge)"  # `. = x` or `.kubernetes = x`
 )
-"""This matches VRL that handles the pods' labels, or deletes or replaces the object around them."""
+"""This matches a script that handles the pods' labels, or removes the object around them."""
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
@@ -87,7 +89,7 @@ def _lines_from(reader: Reader, producers: dict[str, Any], inputs: Sequence[str]
     pod_patterns = []
     for settings in _upstream(reader, producers, inputs):
         if settings.get("type") == "file":
-            file_patterns += reader.values(settings.get("include"), "logs")
+            file_patterns += reader.values(settings.get("include"), role="logs")
         elif settings.get("type") == "kubernetes_logs":
             pod_patterns.append("/var/log/pods/*")
     return lines_of_files([*file_patterns, *pod_patterns])
@@ -98,10 +100,11 @@ def _indexes_pod_labels(reader: Reader, producers: dict[str, Any], sink: dict[st
     encoding = section(sink, "encoding")
     only = {name.lstrip(".") for name in reader.values(encoding.get("only_fields"))}
     omitted = {name.lstrip(".") for name in reader.values(encoding.get("except_fields"))}
-    omits_labels = omitted & _LABEL_FIELDS or (only and not only & _LABEL_FIELDS)
-    if sink.get("type") != "elasticsearch" or omits_labels:
+    sends_labels = not omitted & _LABEL_FIELDS and (not only or only & _LABEL_FIELDS)
+    if sink.get("type") != "elasticsearch" or not sends_labels:
         return False
 
+    # Look for a way from the pods' logs to the sink on which no component touches the labels.
     label_keepers = {name: step for name, step in producers.items() if _keeps_labels(reader, step)}
     upstream = _upstream(reader, label_keepers, reader.values(sink.get("inputs")))
     return any(settings.get("type") == "kubernetes_logs" for settings in upstream)
@@ -117,7 +120,7 @@ def _keeps_labels(reader: Reader, settings: dict[str, Any]) -> bool:
 def _read_source(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     reader.record_state(folder=settings.get("data_dir"))
     if kind == "file":
-        discovery_s = reader.seconds(settings.get("glob_minimum_cooldown_ms"), 1.0, unit_s=0.001)
+        discovery_s = _discovery_s(reader, settings, default_s=1.0)
         patterns = listed(settings.get("include"))
         reader.record_file_input(patterns, listed(settings.get("exclude")), discovery_s)
     elif kind == "kubernetes_logs":
@@ -138,19 +141,25 @@ def _read_kubernetes_source(reader: Reader, kind: Text, settings: dict[str, Any]
         namespace_labels=reader.value(settings.get("extra_namespace_label_selector")),
         pod_fields=reader.value(settings.get("extra_field_selector")),
     )
-    discovery_s = reader.seconds(settings.get("glob_minimum_cooldown_ms"), 60.0, unit_s=0.001)
+    discovery_s = _discovery_s(reader, settings, default_s=60.0)
     reader.record_file_input(patterns, excluded, discovery_s, filters)
 
     if "self_node_name" not in settings:
-        # The look-up gives the variable a value if it is unset.
-        reader.variables.get(Text("VECTOR_SELF_NODE_NAME", kind.where), "", None)
+        reader.require_variable(Text("VECTOR_SELF_NODE_NAME", kind.where))
     for key in settings:
         if key.endswith("_selector"):
-            reader.record_filter(f"setting {key}", key)
+            reader.settings.add_filter(f"setting {key}", key)
+
+
+def _discovery_s(reader: Reader, source: dict[str, Any], default_s: float) -> float:
+    return reader.seconds(source.get("glob_minimum_cooldown_ms"), default=default_s, unit_s=0.001)
 
 
 def _below_pods_folder(pattern: Any) -> Any:
-    """Make a pattern that starts with `**` absolute. Vector applies it only to the pods' files."""
+    """Make a pattern that starts with `**` absolute. Vector applies it only to the pods' files.
+
+    Both "**/shop_*/**" and "**/log/pods/shop_*/**" become "/var/log/pods/**/shop_*/**".
+    """
     if not isinstance(pattern, str) or not pattern.startswith("**"):
         return pattern
     absolute = re.sub(r"^\*\*(?:(?:(?:/var)?/log)?/pods(?=/)|(?=/))", "/var/log/pods/**", pattern)
@@ -162,7 +171,7 @@ def _scripts(reader: Reader, settings: dict[str, Any]) -> list[str]:
     scripts = [str(settings.get("source", ""))]
     if reader.value(settings.get("type")) == "remap":
         for name in listed(settings.get("file")) + listed(settings.get("files")):
-            scripts += [file.text for file in reader.open(name, parsed=False)]
+            scripts += [file.text for file in reader.open_verbatim(name)]
     return scripts
 
 
@@ -187,15 +196,16 @@ def _read_transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> Non
 
     rule = [*scripts, raw_condition]
     samples = kind in ("sample", "remap") or "random_" in str(rule)
-    reader.record_filter(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
+    reader.settings.add_filter(f"transform {kind}", kind, rule, samples=samples, keeps=keeps)
     if kind == "throttle":
-        lines = reader.number(settings.get("threshold"), 0.0)
-        reader.record_rate_limit(lines, reader.seconds(settings.get("window_secs"), 0.0))
+        lines = reader.number(settings.get("threshold"), default=0.0)
+        window_s = reader.seconds(settings.get("window_secs"), default=0.0)
+        reader.settings.add_rate_limit(lines, window_s)
 
 
 def _read_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     if kind == "prometheus_exporter":
-        reader.settings.metrics_port = reader.port(settings.get("address"), 9598)
+        reader.settings.metrics_port = reader.port(settings.get("address"), default=9598)
     elif kind == "kafka":
         _read_kafka_sink(reader, kind, settings)
     elif kind not in _LOCAL_SINKS:
@@ -236,8 +246,8 @@ def _http_output(reader: Reader, kind: Text, settings: dict[str, Any]) -> http.H
         headers=[*headers, ("Authorization", auth.get("value"))],
         token=("Bearer", auth.get("token")),
         route=_route(reader.values(settings.get("inputs"))),
-        flush_s=reader.seconds(section(settings, "batch").get("timeout_secs"), 1.0),
-        retry_pause_s=reader.seconds(request.get("retry_max_duration_secs"), 30.0),
+        flush_s=reader.seconds(section(settings, "batch").get("timeout_secs"), default=1.0),
+        retry_pause_s=reader.seconds(request.get("retry_max_duration_secs"), default=30.0),
     )
 
     if kind == "splunk_hec_logs":
@@ -272,7 +282,8 @@ def _read_kafka_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> No
     kafka.apply_librdkafka_options(reader, output, options)
 
     kafka.add_output(reader, output)
-    reader.record_flush_delay(reader.seconds(section(settings, "batch").get("timeout_secs"), 0.0))
+    batch_timeout = section(settings, "batch").get("timeout_secs")
+    reader.settings.add_flush_delay(reader.seconds(batch_timeout, default=0.0))
 
 
 VECTOR = Format(
@@ -282,6 +293,7 @@ VECTOR = Format(
     config_pattern=re.compile(
         r"(?m)^\s*\[(?:sources|sinks)[.\]]|^(?:sources|sinks):|^\s*\"(?:sources|sinks)\":"
     ),
+    # A variable is $NAME, ${NAME}, ${NAME:-default} or ${NAME:?error}, and $$ is a dollar sign.
     variable_pattern=re.compile(
         r"\$\$|\$(?P<name>[A-Za-z_]\w*)"
         r"|\$\{(?P<name2>[A-Za-z_]\w*)(?::?\?[^}]*|:?-(?P<default>[^}]*))?\}"

@@ -13,7 +13,8 @@ from lab.logs.formats.yaml_files import pasting_mistake, yaml_config
 
 _SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
-"""Vector expands variables before it parses a file, so a variable in TOML needs no quotes."""
+"""This matches the value in `port = ${PORT}`. Vector expands variables before it parses a file, so
+it accepts that. The lab parses first, and must add quotes."""
 
 
 def load_config(reader: Reader, paths: Sequence[str]) -> dict[str, Any]:
@@ -64,8 +65,11 @@ def _parse_toml(file: TextFile) -> dict[str, Any]:
         parsed = tomllib.loads(_UNQUOTED_VARIABLE.sub(r'= "\1"', file.text))
     except (tomllib.TOMLDecodeError, RecursionError) as error:
         raise _toml_error(file, error) from None
+    return _with_places(parsed, file)
 
-    # The TOML parser keeps no positions, so each value gets the line of its component's header.
+
+def _with_places(parsed: dict[str, Any], file: TextFile) -> dict[str, Any]:
+    """Give each value the line of its header, such as [sinks.out], since tomllib keeps no lines."""
     header_places: dict[str, str] = {}
     for line in file.lines():
         if header := re.match(r"\s*\[\w+\.\"?([\w-]+)", line):

@@ -1,8 +1,11 @@
-"""Finds the condition under which a script in Vector's VRL aborts, which drops the line.
+"""Finds the condition under which a script in Vector's VRL aborts, which drops the log line.
 
-The script is split into words and statements. A block aborts if any of its statements does, and an
-`if` aborts if the branch that its condition selects does. `pod_expressions.py` interprets the
-conditions, after each *alias*, a variable that is assigned only once, is replaced by its value.
+    ns = .kubernetes.pod_namespace
+    if ns == "kube-system" { abort }
+
+This script keeps the lines of a pod unless `.kubernetes.pod_namespace == "kube-system"`. Here `ns`
+is an *alias*: a variable that is assigned only once, and can be replaced by its value. A block
+aborts if any of its statements does, and an `if` aborts if the branch that it selects does.
 """
 
 import re
@@ -10,13 +13,16 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from lab.logs.formats.pod_expressions import expression_test
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, pod_field
+from lab.logs.formats.pod_rules import PodTest, all_of, any_of, pod_field, undecidable
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(
-    rf"#.*|{_STRING}|[rst]'[^']*'|\w+!\(|(?:\.{_STRING}|[\w.])+|[!=<>]=|&&|\|\||\?\?|\n|\S"
+    r"#.*"  # a comment
+    rf"|{_STRING}|[rst]'[^']*'"  # "text" or r'regex'
+    r"|\w+!\("  # the start of a call such as string!(
+    rf"|(?:\.{_STRING}|[\w.])+"  # a name, or a path such as .labels."a/b"
+    r"|[!=<>]=|&&|\|\||\?\?|\n|\S"  # an operator, a line break, or any other character
 )
-"""A path such as `.labels."a/b"` is one word, and so is the start of a call such as `string!(`."""
 _STATEMENT_ENDS = ("\n", ";")
 _CONTINUING_WORDS = ("&&", "||", "??", "=", "==", "!=", "else")  # These continue in the next line.
 _WORDS_MAX = 5000
@@ -31,15 +37,15 @@ def script_keeps(source: str) -> PodTest:
     """Return the test that a script does not abort. Its result is unknown for a complex script."""
     words = [word for word in _WORD.findall(source) if not word.startswith("#")]
     if len(words) > _WORDS_MAX:
-        return PodTest()
+        return undecidable()
     try:
         keeps = _block_aborts(words, _find_aliases(words)).negated()
     except RecursionError:
-        return PodTest()
+        return undecidable()
 
     # The conditions do not decide if the script can end early, or can change what they look at.
     if "return" in words or any(map(_holds_pod_metadata, _assigned_names(words))):
-        return PodTest(fields=keeps.fields)
+        return undecidable(keeps.fields)
     return keeps
 
 
@@ -55,7 +61,7 @@ def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodTest:
         body, _ = _split_block(statement)
         return _block_aborts(body, aliases)
     if statement[0] != "if" or "{" not in statement:
-        return PodTest()  # The result is unknown.
+        return undecidable()
 
     opening = statement.index("{")
     condition = expression_test(_to_source(statement[1:opening], aliases))
@@ -95,7 +101,7 @@ def _statements(block: _Words) -> list[list[str]]:
 
 
 def _split_block(words: _Words) -> tuple[_Words, _Words]:
-    """Return the content of the block with which the words begin, and the words after it."""
+    """Split `{ abort } else { ... }` into the block's content, `abort`, and the words after it."""
     for index, (_, depth) in enumerate(_with_depths(words)):
         if depth == 0:
             return words[1:index], words[index + 1 :]
@@ -104,11 +110,13 @@ def _split_block(words: _Words) -> tuple[_Words, _Words]:
 
 def _assigned_names(words: _Words) -> Iterator[str]:
     """Yield the variable or field of each assignment, and both names of `value, error = ...`."""
-    for index in range(1, len(words)):
-        if words[index] == "=":
-            yield words[index - 1]
-            if index > 2 and words[index - 2] == ",":
-                yield words[index - 3]
+    for index, word in enumerate(words):
+        if word == "=":
+            match words[max(index - 3, 0) : index]:
+                case [value, ",", error]:
+                    yield from (error, value)
+                case [*_, name]:
+                    yield name
 
 
 def _find_aliases(words: _Words) -> _Aliases:

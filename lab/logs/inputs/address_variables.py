@@ -12,7 +12,7 @@ from typing import Literal
 
 from lab.core.formatting import join_with_and
 from lab.logs.deployment import OutputKind
-from lab.logs.formats.reader import Role
+from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text, mistake
 from lab.logs.formats.urls import Url
 from lab.logs.inputs.variables import ContainerVariables

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from lab.logs.deployment import Object
-from lab.logs.formats.reader import ADDRESS_ROLES, Role, role_at
+from lab.logs.formats.roles import ADDRESS_ROLES, Role, role_at
 from lab.logs.formats.text import Text, mistake
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.credentials import CREDENTIAL_NAME

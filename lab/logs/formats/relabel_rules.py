@@ -1,0 +1,187 @@
+"""Applies Prometheus's relabeling rules to the lab's pods, to learn whether they are dropped.
+
+Kubernetes service discovery gives each pod labels such as `__meta_kubernetes_namespace`. Each rule
+in turn then changes the labels, or keeps or drops the pod. These two rules keep the namespace shop:
+
+    - {source_labels: [__meta_kubernetes_namespace], target_label: ns}
+    - {source_labels: [ns], regex: shop, action: keep}
+
+The *writers* are the lab's pods, which write the log lines of a test.
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any, Self
+
+from lab.logs.formats.alloy_syntax import COMPUTED
+from lab.logs.formats.pod_rules import (
+    FieldKind,
+    PodField,
+    PodRule,
+    PodTest,
+    Truth,
+    compiled,
+    with_underscores,
+)
+from lab.logs.formats.text import Text, listed, where
+from lab.logs.writer_pods import WriterPods
+
+META = "__meta_kubernetes_"
+_META_FIELDS: dict[str, FieldKind] = {
+    "namespace": "namespace",
+    "pod_label_(.+)": "label",
+    "pod_annotation_(.+)": "annotation",
+    "pod_container_name": "container",
+    "pod_controller_kind": "controller kind",
+    "pod_controller_name": "controller name",
+}
+_PRESENCE_LABEL = re.compile(rf"{META}pod_(label|annotation)present_(.+)")
+"""A label such as `..._pod_labelpresent_app` is "true" if the pod has the label app."""
+
+_Labels = dict[str, str | None]  # None is a value that the lab does not know.
+
+
+@dataclass(frozen=True, slots=True)
+class Rule:
+    """Holds a relabeling rule, and its file and line. `regex` is None if the rule sets none."""
+
+    place: str
+    action: str
+    source_labels: list[str]
+    regex: str | None
+    separator: str = ";"
+    target_label: str = ""
+    replacement: str = "$1"
+
+    @classmethod
+    def read(cls, settings: Mapping[str, Any]) -> Self:
+        return cls(
+            place=where(settings) or where(settings.get("action")),
+            action=str(settings.get("action") or "replace").lower(),
+            source_labels=[str(label) for label in listed(settings.get("source_labels"))],
+            regex=str(settings["regex"] or "") if "regex" in settings else None,
+            separator=str(settings.get("separator", ";") or ""),
+            target_label=str(settings.get("target_label") or ""),
+            replacement=str(settings.get("replacement", "$1") or ""),
+        )
+
+    def compile_regex(self) -> re.Pattern[str] | None:
+        """Return None if Python may misread the regex."""
+        return compiled("(.*)" if self.regex is None else self.regex)
+
+    def expand_replacement(self, match: re.Match[str]) -> str:
+        """Return the replacement, with the match's groups in place of `$1` or `${name}`."""
+        groups = {str(number): text for number, text in enumerate((match[0], *match.groups()))}
+        groups |= match.groupdict()
+
+        def group_text(reference: re.Match[str]) -> str:
+            return groups.get(reference["braced"] or reference["bare"]) or ""
+
+        return re.sub(r"\$\{(?P<braced>\w+)\}|\$(?P<bare>\w+)", group_text, self.replacement)
+
+
+def pod_rules(rules: Sequence[Rule]) -> Iterator[PodRule]:
+    """Yield a test for each rule that keeps or drops a pod by its metadata."""
+    # A rule may read a label that an earlier rule has made from the metadata, such as `ns` above.
+    fields_by_label: dict[str, list[PodField]] = {}
+    for index, rule in enumerate(rules):
+        earlier_rules = rules[:index]
+        fields = []
+        for label in rule.source_labels:
+            if fields_by_label.get(label):
+                fields += fields_by_label[label]
+            elif field := _discovered_field(label) or _mapped_field(label, earlier_rules):
+                fields.append(field)
+
+        if rule.action in ("keep", "drop") and fields:
+            keeps = partial(_keeps, rule, earlier_rules)
+            patterns = tuple(step.regex or "" for step in (rule, *reversed(earlier_rules)))
+            test = PodTest(keeps, tuple(dict.fromkeys(fields)), patterns)
+            yield PodRule(Text(f"{rule.action} rule", rule.place), test)
+        elif rule.target_label:
+            fields_by_label.setdefault(rule.target_label, []).extend(fields)
+
+
+def _discovered_field(label: str) -> PodField | None:
+    """Return the metadata behind a discovered label: `..._pod_label_app` is the label app."""
+    label = _PRESENCE_LABEL.sub(rf"{META}pod_\1_\2", label)
+    for pattern, kind in _META_FIELDS.items():
+        if match := re.fullmatch(META + pattern, label):
+            # The discovery has replaced all punctuation. Restore that of the well-known labels.
+            key = re.sub(r"^app_kubernetes_io_", "app.kubernetes.io/", "".join(match.groups()))
+            return PodField(kind, key.replace("/part_", "/part-"))
+    return None
+
+
+def _mapped_field(label: str, earlier_rules: Sequence[Rule]) -> PodField | None:
+    """Return the pod's label that an earlier `labelmap` has copied to this name."""
+    if label.startswith("__"):
+        return None
+    for rule in earlier_rules:
+        if rule.action == "labelmap" and (rule.regex or "").startswith(f"{META}pod_label_("):
+            return _discovered_field(f"{META}pod_label_{label}")
+    return None
+
+
+def _keeps(rule: Rule, earlier_rules: Sequence[Rule], writers: WriterPods) -> Truth:
+    """Relabel the writers by the earlier rules, and return whether this rule keeps them."""
+    labels: _Labels = {}
+    for kind, entries in (("label", writers.all_labels), ("annotation", writers.annotations)):
+        for key, value in entries.items():
+            labels[f"{META}pod_{kind}_{with_underscores(key)}"] = value
+    for earlier_rule in earlier_rules:
+        labels |= _changed_labels(earlier_rule, labels, writers)
+
+    text = _source_text(rule, labels, writers)
+    regex = rule.compile_regex()
+    if text is None or regex is None:
+        return None
+    matches = bool(regex.fullmatch(text))
+    return matches if rule.action == "keep" else not matches
+
+
+def _changed_labels(rule: Rule, labels: _Labels, writers: WriterPods) -> _Labels:
+    regex = rule.compile_regex()
+    if rule.action == "labelmap" and regex:
+        copies = {}
+        for name, value in labels.items():
+            if match := regex.fullmatch(name):
+                copies[rule.expand_replacement(match)] = value
+        return copies
+
+    # The actions keepequal and dropequal only read their target.
+    if not rule.target_label or rule.action.endswith("equal"):
+        return {}
+
+    text = _source_text(rule, labels, writers)
+    is_modelled = rule.action == "replace" and rule.replacement != COMPUTED
+    if not is_modelled or text is None or regex is None:
+        return {rule.target_label: None}
+    match = regex.fullmatch(text)
+    return {rule.target_label: rule.expand_replacement(match)} if match else {}
+
+
+def _source_text(rule: Rule, labels: _Labels, writers: WriterPods) -> str | None:
+    """Return the joined values of a rule's source labels, or None if one is unknown."""
+    values = []
+    for label in rule.source_labels:
+        value = labels[label] if label in labels else _discovered_value(label, writers)
+        if value is None:
+            return None
+        values.append(value)
+    return rule.separator.join(values)
+
+
+def _discovered_value(label: str, writers: WriterPods) -> str | None:
+    """Return the value of a label that no rule has set: "" if it is missing, None if unknown."""
+    field = _discovered_field(label)
+    if field is None:
+        # The discovery sets more labels than the lab models.
+        return None if label.startswith(("__meta_", "__address__", COMPUTED)) else ""
+
+    value = field.value_of(writers)
+    if value is None:
+        return ""
+    return "true" if _PRESENCE_LABEL.fullmatch(label) else value
