@@ -14,7 +14,8 @@ from lab.logs.deployment import Output
 Rejection = Literal[
     "429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"
 ]
-"""A server rejects lines for these reasons. The lines cause the last three; the lab, the others."""
+"""A server rejects lines for these reasons. The lab can inject an HTTP status, a refused `login`,
+and `bulk-items`, which fails half of a bulk request. The lines themselves cause the last three."""
 
 
 class Destination(Protocol):

@@ -60,9 +60,10 @@ class Installer(Protocol):
 
 
 def poll_cluster(cluster: Cluster, check: Callable[[], str | None], timeout_s: float) -> str | None:
-    """Wait until a check returns None for "no problem". At the time-out, return its problem.
+    """Repeat a check that returns a problem, such as "its pod is not ready", until it returns None.
 
-    An API server that is too busy to answer counts as a problem, and does not end the wait.
+    Return None on success, or the last problem at the time-out. An API server that is too busy to
+    answer counts as a problem, and does not end the wait.
     """
 
     def tolerant_check() -> str | None:

@@ -27,7 +27,7 @@ class Route:
     """Leads one host of one deployment to a server's pod.
 
     Args:
-        ports: maps each port that the shipper dials to a port of the pod.
+        ports: maps each port that the shipper dials to a port of the pod, such as {443: 9200}.
         pod: the value of the pod's name label.
     """
 
@@ -76,24 +76,27 @@ def require_distinct(routes: Iterable[Route]) -> None:
     Raises:
         Refused: one host name would lead to two pods, or one IP address and port to two ports.
     """
-    pods: dict[tuple[str, str], str] = {}
-    pod_ports: dict[tuple[str, int], int] = {}
+    pod_by_name: dict[tuple[str, str], str] = {}
+    target_by_address: dict[str, int] = {}
     for route in routes:
-        if route.is_ip_address:
-            for port, target in route.ports.items():
-                if pod_ports.setdefault((route.host, port), target) != target:
-                    raise Refused(
-                        f"lead {route.host}:{port} to the lab",
-                        "two outputs write to this IP address, "
-                        "so their lines could not be counted apart",
-                        "use a host name, or compare two tests with lab diff",
-                    )
-        elif pods.setdefault((route.deployment, route.host), route.pod) != route.pod:
-            raise Refused(
-                f"lead {route.host} to the lab",
-                f"{route.deployment} uses this name both for Kafka and for another server",
-                "give one of the two outputs another host name",
-            )
+        if not route.is_ip_address:
+            first_pod = pod_by_name.setdefault((route.deployment, route.host), route.pod)
+            if first_pod != route.pod:
+                cause = f"{route.deployment} uses this name both for Kafka and for another server"
+                advice = "give one of the two outputs another host name"
+                raise Refused(f"lead {route.host} to the lab", cause, advice)
+            continue
+
+        for port, target in route.ports.items():
+            address = f"{route.host}:{port}"
+            first_target = target_by_address.setdefault(address, target)
+            if first_target != target:
+                raise Refused(
+                    f"lead {address} to the lab",
+                    "two outputs write to this IP address, "
+                    "so their lines could not be counted apart",
+                    "use a host name, or compare two tests with lab diff",
+                )
 
 
 def routable_host(deployment: Deployment, host: str, port: int, *, is_broker: bool) -> str:

@@ -25,19 +25,12 @@ COLLECTOR_VERSION = "0.165.0"
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """Describes one of the lab's servers.
+    """Describes one of the lab's servers."""
 
-    Args:
-        title: the server's name in sentences.
-        description: says what runs, and whether that is a stand-in.
-        features: what the server offers beyond taking lines.
-        line_bytes_max: the longest line that a shipper must deliver to the server.
-    """
-
-    title: str
-    description: str
+    title: str  # Sentences use this name.
+    description: str  # This says what runs, and whether it is a stand-in.
     features: frozenset[Feature] = frozenset()
-    line_bytes_max: int = LINE_BYTES_MAX
+    line_bytes_max: int = LINE_BYTES_MAX  # A shipper must deliver lines up to this size.
 
 
 SERVERS: Mapping[OutputKind, Server] = {

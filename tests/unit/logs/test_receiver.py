@@ -16,9 +16,9 @@ from lab.core.paths import project
 from lab.logs.arrivals import LineArrivals
 from lab.logs.destinations.receiver import decoding, loki, spool
 from lab.logs.destinations.receiver.decoding import read_body
+from lab.logs.destinations.receiver.dispatch import Receiver
 from lab.logs.destinations.receiver.messages import BadRequest, Request
 from lab.logs.destinations.receiver.opensearch import OpenSearch
-from lab.logs.destinations.receiver.server import Receiver
 from lab.logs.destinations.receiver.settings import ReceiverSettings
 from lab.shippers.scenarios.writer import format_line
 from tests.support import loki_pushes

@@ -51,7 +51,7 @@ class HttpDestination:
         self._kube = kube
         self._clock = clock
         self._plan = plan_servers(deployments, layout)
-        self._last_batch = 0
+        self._last_batch = 0  # This is the number of the last batch that was counted.
 
         self._lines_by_output: list[LineArrivals] = []
         self.arrivals: dict[str, dict[Output, LineArrivals]] = {}
@@ -129,7 +129,8 @@ class HttpDestination:
         answer = self._kube.get(proxy_path(self._plan.layout, "lab", "/rejections"))
 
         counts = dict.fromkeys(self.arrivals, 0)
-        for number, sender, rejected_for, count in answer["rejections"]:
+        for output_number, sender, rejected_for, count in answer["rejections"]:
             if sender == node and rejected_for == reason:
-                counts[self._plan.outputs[number].deployment.name] += count
+                shipper = self._plan.outputs[output_number].deployment.name
+                counts[shipper] += count
         return counts

@@ -53,11 +53,12 @@ class HttpInstaller:
         title = "Starting the servers for the shipper's outputs"
         with progress.step(title, START_TIMEOUT_S) as step:
             step.set_detail(programs)
-            if problem := poll_cluster(cluster, lambda: self._problem(kube), START_TIMEOUT_S):
+            problem = poll_cluster(cluster, lambda: self._why_not_ready(kube), START_TIMEOUT_S)
+            if problem:
                 failure = f"after {START_TIMEOUT_S:.0f} s waiting for {programs}"
                 raise TimedOut(failure, problem, "lab status; then run again")
 
-    def _problem(self, kube: Kube) -> str | None:
+    def _why_not_ready(self, kube: Kube) -> str | None:
         """Say which container has not started yet, or return None if all servers work.
 
         Raises:
@@ -76,7 +77,7 @@ class HttpInstaller:
                 message = waiting.get("message", "")
                 return f"{name} is waiting: {waiting.get('reason')} {message}".strip()
 
-        kube.get(proxy_path(self._plan.layout, "lab", "/ready"))
+        kube.get(proxy_path(self._plan.layout, "lab", "/ready"))  # This raises `Unavailable`.
         return None
 
 

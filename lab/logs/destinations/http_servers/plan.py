@@ -1,8 +1,11 @@
-"""Numbers the HTTP and gRPC outputs of deployments, and assigns the ports of the servers' pod.
+"""Numbers the shippers' HTTP and gRPC outputs, and assigns the ports of the pod that serves them.
 
-Each address of an output gets a *frontend*, which is a port of HAProxy. So the port alone tells
-which output has sent a request. The frontends' ports come first, then the inner ports, which no
-shipper dials, and then those of the Collector.
+Each address of an output gets its own port of HAProxy, a *frontend*. So the port alone tells which
+output has sent a request. By default, the pod's ports are:
+
+    9200 to 9299  the frontends
+    9300 to 9306  the inner ports, by which the pod's programs and the lab reach each other
+    from 9307     the OpenTelemetry Collector's ports, one for each OTLP output and node
 """
 
 import itertools
@@ -26,22 +29,13 @@ _INNER_PORTS = ("receiver", "lab", "health", "admin", "log", "opensearch", "tran
 
 @dataclass(frozen=True, slots=True)
 class Layout:
-    """Says where the programs listen and where their files are. The defaults are those of the pod.
-
-    Args:
-        address: the address on which the shippers and the lab are served.
-        first_port: the port of the first frontend.
-        config: the folder with the files of `pod.config_files`.
-        scratch: a folder to which the programs may write.
-        faults: the folder with the injected rejections.
-        opensearch: the folder of OpenSearch's distribution.
-    """
+    """Says where the programs listen and keep their files. The defaults are those of the pod."""
 
     address: str = "0.0.0.0"  # noqa: S104  # Only the lab's network reaches the pod.
     first_port: int = 9200
-    config: str = "/etc/shipper-servers"
-    scratch: str = "/scratch"
-    faults: str = FAULTS_FOLDER
+    config: str = "/etc/shipper-servers"  # This folder has the files of `pod.config_files`.
+    scratch: str = "/scratch"  # The programs may write here.
+    faults: str = FAULTS_FOLDER  # The lab injects a rejection by creating a file here.
     opensearch: str = "/usr/share/opensearch"
 
     @property
@@ -60,16 +54,11 @@ class ServedOutput(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class Frontend:
-    """Describes the proxy's port for one address of an output.
-
-    Args:
-        output: the output's number.
-        host: the address's host as Kubernetes writes it.
-    """
+    """Describes the proxy's port for one address of an output."""
 
     port: int
-    output: int
-    host: str
+    output: int  # This is the output's number.
+    host: str  # This is the address's host in lower case, and without a final dot.
     address: HttpAddress
 
 
@@ -146,9 +135,11 @@ def _assign_frontends(outputs: Sequence[ServedOutput], first_port: int) -> tuple
         for address in output.addresses:
             host = routable_host(deployment, address.host, address.port, is_broker=False)
             failure = deployment.redact(f"serve {host}:{address.port} for {deployment.name}")
-            if address.login and not _HEADER_NAME.fullmatch(address.login[0]):
-                advice = "use only letters, digits and hyphens in that name"
-                raise Refused(failure, "the header of its login has an invalid name", advice)
+            if address.login:
+                header_name, _ = address.login
+                if not _HEADER_NAME.fullmatch(header_name):
+                    advice = "use only letters, digits and hyphens in that name"
+                    raise Refused(failure, "the header of its login has an invalid name", advice)
 
             key = (deployment.name, host, address.port)
             if key not in frontends:

@@ -1,7 +1,8 @@
-"""Defines the servers' pod, with the commands and the configs of its programs.
+"""Defines the pod that receives the shippers' HTTP and gRPC requests, with its programs' configs.
 
-The pod has one container for each program of the plan. All containers mount the same folders, whose
-paths come from the plan's `Layout`, so the tests can run the same commands without a cluster.
+The pod runs HAProxy and the *receiver*, the lab's own server, which keeps the lines for counting.
+If an output needs them, it also runs OpenSearch and the OpenTelemetry Collector. All paths come
+from the plan's `Layout`, so the tests can run the same commands without a cluster.
 """
 
 import json
@@ -31,11 +32,12 @@ IMAGES = {
 }
 _CODE_FOLDER = "/opt/receiver"
 _USER_ID = 1000
-"""The makers' image of OpenSearch lets only this user read its files."""
+"""The official image of OpenSearch lets only this user read its files."""
 
-# OpenSearch gets a home without the plugins of the makers' image, so that both that image and the
-# lab's own run the same server. Java runs under another name, because the fault pause-broker
-# freezes every `java` on the node. JNA is off, because it does not load with Alpine's C library.
+# - OpenSearch gets a new home without plugins, so that the official image and the lab's own build
+#   run the same server.
+# - Java runs under another name, because the fault pause-broker freezes every `java` on the node.
+# - JNA is off, because it does not load with Alpine's C library.
 _OPENSEARCH_SCRIPT = """\
 home={scratch}/opensearch
 mkdir -p $home/config $home/modules $home/plugins $home/logs $home/tmp
@@ -145,8 +147,9 @@ def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict
     layout = plan.layout
     nodes = list(sources)
     files = proxy.proxy_files(plan, sources)
-    server_ports = {"HAProxy": layout.ports["health"]}
 
+    # The receiver connects to these ports to check that the other programs are running.
+    server_ports = {"HAProxy": layout.ports["health"]}
     if "opensearch" in plan.programs:
         server_ports["OpenSearch"] = layout.ports["opensearch"]
         files["opensearch.yml"] = json.dumps(_opensearch_config(layout))
@@ -202,6 +205,7 @@ def _collector_config(plan: ServerPlan, nodes: Sequence[str]) -> Object:
             "retry_on_failure": {"enabled": False},
         }
 
+        # A shipper may send metrics and traces too. They are accepted and discarded.
         for signal, exporter in {"logs": sink, "metrics": "nop", "traces": "nop"}.items():
             pipelines[f"{signal}/{port}"] = {"receivers": [source], "exporters": [exporter]}
 

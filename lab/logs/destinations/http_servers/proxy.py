@@ -97,6 +97,7 @@ def _frontend_lines(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
     yield _bind_line(plan.layout, frontend, offers_http2=is_otlp)
     yield from _log_lines(plan.layout, frontend)
 
+    # The maps have lines such as "10.244.1.0/24 worker" and "worker 503".
     nodes_map = f"{plan.layout.config}/{_NODES_MAP}"
     faults_map = f"{plan.layout.config}/{FAULTS_MAP}"
     yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"
@@ -134,7 +135,8 @@ def _bind_line(layout: Layout, frontend: Frontend, *, offers_http2: bool) -> str
 def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
     """Log only the rejections that the receiver does not see, in the format that it parses.
 
-    These are failed handshakes, invalid requests, and the rejections of the Collector.
+    These are failed handshakes, invalid requests, and the rejections of the Collector. A line has
+    the form OUTPUT NODE GRPC_STATUS DESCRIPTION, with "-" for a part that is missing.
     """
     number = frontend.output
     if frontend.address.tls:
@@ -151,6 +153,7 @@ def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
 
 
 def _login_check(header: str, value: str, *, exempts_get: bool) -> str:
+    """Return the rule that marks a request as a wrong login unless it has this header."""
     # A hash needs no quoting, whatever characters the password has.
     digest = hashlib.sha256(value.strip().encode()).hexdigest().upper()
     is_allowed = f"{{ req.fhdr({header}),sha2(256),hex -m str {digest} }}"

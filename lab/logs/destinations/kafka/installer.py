@@ -6,6 +6,7 @@ Secret and deletes Kafka's pod, which the StatefulSet then replaces.
 
 from collections.abc import Sequence
 from contextlib import closing
+from functools import partial
 
 from pydantic import SecretStr
 
@@ -43,11 +44,8 @@ class KafkaInstaller:
     def __init__(self, deployments: Sequence[Deployment]) -> None:
         self._plan = listeners.plan_brokers(deployments)
         self.routes = self._plan.routes
-        self._deleted_pod_uids: set[str] = set()
-
-        self._topics: set[str] = set()
-        for deployment in deployments:
-            self._topics.update(deployment.topic_names)
+        self._topics = {topic for deployment in deployments for topic in deployment.topic_names}
+        self._deleted_pod_uids: set[str] = set()  # An old pod may still be ready for a moment.
 
     def start(self, cluster: Target, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
         files = listeners.secret_files(self._plan)
@@ -62,8 +60,8 @@ class KafkaInstaller:
         _require_configurable_kafka(kube)
 
         with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
-            problem = poll_cluster(cluster, lambda: self._problem(cluster, kube), KAFKA_TIMEOUT_S)
-            if problem:
+            check = partial(self._why_not_ready, cluster, kube)
+            if problem := poll_cluster(cluster, check, KAFKA_TIMEOUT_S):
                 advice = "lab status; to start over: lab down && lab up"
                 raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, advice)
 
@@ -74,7 +72,7 @@ class KafkaInstaller:
                 )
             broker.create_topics(sorted(self._topics), REQUEST_TIMEOUT_S)
 
-    def _problem(self, cluster: Target, kube: Kube) -> str | None:
+    def _why_not_ready(self, cluster: Target, kube: Kube) -> str | None:
         """Say why the new Kafka cannot be used yet, or return None."""
         ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
         if not ready_uids - self._deleted_pod_uids:

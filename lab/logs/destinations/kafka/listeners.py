@@ -62,28 +62,41 @@ def plan_brokers(deployments: Sequence[Deployment]) -> BrokerPlan:
         Refused: an address cannot lead to Kafka, or two uses of an address or of a user contradict
             each other.
     """
-    listener_ports: dict[Listener, int] = {}
-    ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
-    port_by_address: dict[tuple[str, str, int], int] = {}
+    port_by_listener: dict[Listener, int] = {}
+    routing = _Routing()
     for deployment in deployments:
         for listener, addresses in _listeners_of(deployment):
-            port = listener_ports.setdefault(listener, LISTENER_PORTS.start + len(listener_ports))
+            if listener not in port_by_listener:
+                port_by_listener[listener] = LISTENER_PORTS.start + len(port_by_listener)
             for address in addresses:
-                host = routable_host(deployment, address.host, address.port, is_broker=True)
-                # A name is resolved per pod, but an IP address is the same for all deployments.
-                scope = "" if parse_ip_address(host) else deployment.name
-                if port_by_address.setdefault((scope, host, address.port), port) != port:
-                    raise Refused(
-                        f"lead {host}:{address.port} to the lab's Kafka",
-                        "two outputs use it with different security settings",
-                        "test one of them at a time",
-                    )
-                ports_by_host[deployment.name, host][address.port] = port
+                routing.add(deployment, address, port_by_listener[listener])
 
-    listeners = {port: listener for listener, port in listener_ports.items()}
-    plan = BrokerPlan(listeners, tuple(routes_to("kafka", ports_by_host)))
+    listeners = {port: listener for listener, port in port_by_listener.items()}
+    plan = BrokerPlan(listeners, tuple(routes_to("kafka", routing.ports_by_host)))
     _check_plan(plan)
     return plan
+
+
+class _Routing:
+    """Collects which listener each broker address leads to, and refuses contradictions."""
+
+    def __init__(self) -> None:
+        self.ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
+        self._ports_by_ip_address: dict[str, dict[int, int]] = defaultdict(dict)
+
+    def add(self, deployment: Deployment, address: BrokerAddress, listener_port: int) -> None:
+        host = routable_host(deployment, address.host, address.port, is_broker=True)
+        own_ports = self.ports_by_host[deployment.name, host]
+
+        # A name is resolved per pod, but an IP address is the same for all deployments.
+        taken_ports = self._ports_by_ip_address[host] if parse_ip_address(host) else own_ports
+        if taken_ports.setdefault(address.port, listener_port) != listener_port:
+            raise Refused(
+                f"lead {host}:{address.port} to the lab's Kafka",
+                "two outputs use it with different security settings",
+                "test one of them at a time",
+            )
+        own_ports[address.port] = listener_port
 
 
 def _listeners_of(deployment: Deployment) -> Iterator[tuple[Listener, list[BrokerAddress]]]:
@@ -121,7 +134,8 @@ def _check_plan(plan: BrokerPlan) -> None:
 def secret_files(plan: BrokerPlan) -> dict[str, str]:
     """Return the files of the Secret, by name.
 
-    append.sed extends the lists in server.properties, and listeners.properties is appended to it.
+    listeners.properties is appended to Kafka's server.properties. append.sed extends the lists in
+    that file, with commands such as `/^listeners=/s|$|,SHIPPER9100://:9100|`.
     """
     additions = defaultdict(list)
     properties = []
@@ -168,7 +182,7 @@ def _jaas_config(mechanism: str, logins: Sequence[Login]) -> str:
 
 
 def _escape_property(text: str) -> str:
-    """Escape a value for a Java properties file, which is read as Latin-1."""
+    r"""Escape a value for a Java properties file, which is read as Latin-1: € becomes \u20ac."""
 
     def as_utf16_escapes(character: re.Match[str]) -> str:
         code_units = character[0].encode("utf-16-be").hex(" ", 2).split()

@@ -19,7 +19,7 @@ _LOG_RECORDS = 2
 
 
 def answer_json(request: Request) -> Reply:
-    """Take JSON values, or else lines of text. The real server's rules are unknown, so all pass."""
+    """Accept JSON values, or else lines of text. The user's real server could be anything."""
     try:
         records = [to_json(value) for value in json_values(request.body)]
     except BadRequest:

@@ -1,15 +1,19 @@
-"""Serves an Elasticsearch or OpenSearch output.
+"""Serves a shipper's output to Elasticsearch or OpenSearch.
 
-Documents go to the real OpenSearch, and a client's setup requests get mock answers. A bulk request
-has many *items*, each of which succeeds or fails by itself. This module lets some items fail on
-purpose, and puts their errors between OpenSearch's results for the others.
+Documents go to a real OpenSearch, and a client's setup requests get mock answers. A bulk request
+has many *items*, each of which succeeds or fails by itself. An item is an action and a document:
+
+    {"index": {"_index": "logs"}}
+    {"message": "hello"}
+
+To test a shipper's retries, this module lets some items fail before they reach OpenSearch.
 """
 
 import itertools
 import json
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 from urllib.parse import unquote
 
 from lab.logs.destinations.receiver.bulk_writer import Item, Results
@@ -54,69 +58,74 @@ _KEPT_PARAMETERS = ("_index", "_id")
 that only some versions take, such as a mapping type."""
 
 
+class _Outcome(NamedTuple):
+    """Holds the result of each item, and the number of rejected items by reason."""
+
+    results: Results
+    rejected: dict[str, int]
+
+
 class BulkApi:
     """Serves one output of a shipper. `output` is its number in the receiver's settings."""
 
     def __init__(self, opensearch: OpenSearch, output: int) -> None:
         self._opensearch = opensearch
         self._output = output
-        self._rejection_turns: defaultdict[str, Iterator[bool]] = defaultdict(
-            lambda: itertools.cycle((True, False))
-        )
+        # The count continues across a node's requests, which may have only one item each.
+        self._item_numbers: defaultdict[str, Iterator[int]] = defaultdict(itertools.count)
 
     def answer(self, request: Request, *, reject_every_second: bool = False) -> Reply:
         """Answer a request. With `reject_every_second`, half of the node's items fail with 429."""
         parts = [unquote(part) for part in request.path.split("/") if part]
         is_write = request.method in ("POST", "PUT")
+        throttled_node = request.node if reject_every_second else None
 
         if is_write and parts[-1:] == ["_bulk"]:
             default_index = parts[0] if len(parts) > 1 else ""
             items = list(_parse_bulk(request.body, default_index))
-            results, rejected = self._write(items, request.node, reject_every_second)
-            has_errors = any(_errors(results))
-            body = to_json({"took": 1, "errors": has_errors, "items": results})
-            error = _first_error(items, results) if has_errors else ""
-            return Reply(200, body, rejected=rejected, error=error)
+            return _bulk_reply(items, self._write(items, throttled_node))
 
         if is_write and _is_document_path(parts):
             item = _single_item(parts, request.body)
-            results, rejected = self._write([item], request.node, reject_every_second)
-            result = results[0][item.action]
-            return Reply(result["status"], to_json(result), rejected=rejected)
+            outcome = self._write([item], throttled_node)
+            result = outcome.results[0][item.action]
+            return Reply(result["status"], to_json(result), rejected=outcome.rejected)
 
         endpoint = parts[0] if parts else ""
         return Reply(200, to_json(_MOCK_ANSWERS_BY_ENDPOINT.get(endpoint, {"acknowledged": True})))
 
-    def _write(
-        self, items: list[Item], node: str, reject_every_second: bool
-    ) -> tuple[Results, Counter[str]]:
-        """Return the result of each item, and the number of rejected items by reason."""
+    def _write(self, items: list[Item], throttled_node: str | None) -> _Outcome:
+        """Let some items fail, write the others, and return all results in the items' order."""
         if not items:
             raise BadRequest("the request has no items")
 
-        failures: list[dict[str, Any] | None] = []  # None leaves the result to OpenSearch.
-        accepted = []
-        for item in items:
-            if reject_every_second and next(self._rejection_turns[node]):
-                failures.append(_QUEUE_FULL)
-            elif _REJECTED_BYTES in item.source:
-                failures.append(_MAPPING_CONFLICT)
-            else:
-                failures.append(None)
-                accepted.append(item)
+        checked = [(item, self._injected_failure(item, throttled_node)) for item in items]
+        accepted = [item for item, failure in checked if failure is None]
         real_results = self._opensearch.write(self._output, accepted)
-
-        rejected: Counter[str] = Counter()
-        rejected["bulk-items"] = failures.count(_QUEUE_FULL)
-        rejected["rejected-line"] = failures.count(_MAPPING_CONFLICT)
-        rejected["field-type"] = sum("mapper" in error for error in _errors(real_results))
 
         remaining = iter(real_results)
         results = [
             {item.action: item.parameters | failure} if failure else next(remaining)
-            for item, failure in zip(items, failures, strict=True)
+            for item, failure in checked
         ]
-        return results, rejected
+        rejected = {
+            "bulk-items": sum(failure is _QUEUE_FULL for _, failure in checked),
+            "rejected-line": sum(failure is _MAPPING_CONFLICT for _, failure in checked),
+            "field-type": sum("mapper" in error for error in _errors(real_results)),
+        }
+        return _Outcome(results, rejected)
+
+    def _injected_failure(self, item: Item, throttled_node: str | None) -> dict[str, Any] | None:
+        if throttled_node is not None and next(self._item_numbers[throttled_node]) % 2 == 0:
+            return _QUEUE_FULL
+        return _MAPPING_CONFLICT if _REJECTED_BYTES in item.source else None
+
+
+def _bulk_reply(items: list[Item], outcome: _Outcome) -> Reply:
+    has_errors = any(_errors(outcome.results))
+    body = to_json({"took": 1, "errors": has_errors, "items": outcome.results})
+    error = _first_error(items, outcome.results) if has_errors else ""
+    return Reply(200, body, rejected=outcome.rejected, error=error)
 
 
 def _errors(results: Results) -> Iterator[str]:
@@ -136,7 +145,7 @@ def _first_error(items: list[Item], results: Results) -> str:
 
 
 def _is_document_path(parts: list[str]) -> bool:
-    """Return whether a path is INDEX/TYPE or INDEX/TYPE/ID."""
+    """Return whether a path is like /logs/_doc or /logs/_doc/17, and not like /logs/_mapping."""
     if len(parts) not in (2, 3) or parts[0].startswith("_"):
         return False
     return parts[1] in ("_doc", "_create") or not parts[1].startswith("_")

@@ -38,7 +38,12 @@ class _Page(NamedTuple):
 
 
 class BulkWriter:
-    """Calls `send` from one thread, while holding one of the `slots`. Any thread may `write`."""
+    """Sends the items that any thread passes to `write`.
+
+    Args:
+        send: makes one bulk request. Only the writer's own thread calls it.
+        slots: limits how many writers send at the same time.
+    """
 
     def __init__(self, send: Callable[[list[Item]], Results], slots: threading.Semaphore) -> None:
         self._send = send
@@ -82,11 +87,11 @@ class BulkWriter:
             results = iter(self._send(items))
         except Exception as error:  # noqa: BLE001  # The callers of `write` raise it.
             # A rejected request stores nothing. Resend each page alone, so only the bad one fails.
-            retry_singly = isinstance(error, BadRequest) and len(pages) > 1
-            for page in pages:
-                if retry_singly:
+            if isinstance(error, BadRequest) and len(pages) > 1:
+                for page in pages:
                     self._send_pages([page])
-                else:
+            else:
+                for page in pages:
                     page.results.set_exception(error)
             return
 

@@ -15,7 +15,7 @@ BODY_BYTES_MAX = 100 * 2**20
 """This is OpenSearch's default for http.max_content_length. The receiver applies it to all
 requests, before and after decompression."""
 
-_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})(;.*)?\r?\n")
+_CHUNK_SIZE = re.compile(rb"([0-9a-fA-F]{1,16})(;.*)?\r?\n")  # An example is "1a2b;name=value".
 _ZLIB_OR_GZIP = 32 + zlib.MAX_WBITS  # With 32 added, zlib detects the header.
 _CHUNK_LINE_BYTES_MAX = 1024
 _JSON_DECODER = json.JSONDecoder(strict=False)  # Strings may contain control characters.
@@ -103,7 +103,7 @@ def _inflate(compressed: bytes) -> bytes:
 
 
 def json_values(body: bytes) -> Iterator[Any]:
-    """Yield the JSON values that follow each other in a body. An array stands for its elements.
+    """Yield the JSON values in a body: `{"a": 1} [{"b": 2}, {"c": 3}]` has three objects.
 
     Raises:
         BadRequest: the rest of the body is not JSON.

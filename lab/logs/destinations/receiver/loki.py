@@ -9,8 +9,7 @@ and docs/shippers/results/loki.csv has a real Loki's answers.
 import re
 import threading
 from collections.abc import Callable
-from dataclasses import replace
-from typing import NamedTuple
+from dataclasses import dataclass, replace
 
 from lab.logs.destinations.receiver.loki_push import (
     NS_PER_S,
@@ -43,11 +42,23 @@ BEHIND_S_MAX = 3600
 """An entry may be this much older than the newest entry of its stream."""
 
 
-class _Bucket(NamedTuple):
-    """Holds a token bucket: the bytes that a node could still send at the time `at_s`."""
+@dataclass(slots=True)
+class _TokenBucket:
+    """Limits a node's rate. The node could send `bytes_left` at the time `updated_s`."""
 
-    bytes_left: float
-    at_s: float
+    updated_s: float
+    bytes_left: float = BURST_BYTES
+
+    def take(self, size_bytes: int, now_s: float) -> bool:
+        """Refill the bucket, and take these bytes if it has them. Return whether it had."""
+        refill_bytes = max(0.0, now_s - self.updated_s) * RATE_BYTES_PER_S
+        self.bytes_left = min(BURST_BYTES, self.bytes_left + refill_bytes)
+        self.updated_s = now_s
+
+        if size_bytes > self.bytes_left:
+            return False
+        self.bytes_left -= size_bytes
+        return True
 
 
 class Loki:
@@ -59,7 +70,7 @@ class Loki:
     def __init__(self, now_s: Callable[[], float]) -> None:
         self._now_s = now_s
         self._lock = threading.Lock()  # It guards the three collections below.
-        self._buckets: dict[str, _Bucket] = {}
+        self._buckets: dict[str, _TokenBucket] = {}
         self._newest_ns: dict[Labels, int] = {}
         self._entry_hashes: set[int] = set()
 
@@ -86,56 +97,37 @@ class Loki:
                 return refusal
             answer = self._store(valid_streams, errors)
 
-        offered = []
-        for stream in streams:
-            offered += [entry.line for entry in stream.entries]
+        offered = [entry.line for stream in streams for entry in stream.entries]
         return replace(answer, offered=offered)
 
     def _charge_or_refuse(self, node: str, size: int, now_s: float) -> Reply | None:
         """Charge a push to the node's rate limit. Return a refusal if it exceeds any limit."""
-        if not self._take_from_bucket(node, size, now_s):
+        bucket = self._buckets.setdefault(node, _TokenBucket(now_s))
+        if not bucket.take(size, now_s):
             message = (
                 f"ingestion rate limit exceeded (limit: {RATE_BYTES_PER_S} bytes/sec) "
                 f"while attempting to ingest {size} bytes"
             )
-            # A push above the burst can never pass.
-            return _text_reply(429, message, reason="batch-size" if size > BURST_BYTES else "429")
+            can_never_pass = size > BURST_BYTES
+            return _text_reply(429, message, reason="batch-size" if can_never_pass else "429")
 
         if size > INGESTER_BYTES_MAX:
             message = f"grpc: received message larger than max ({size} vs. {INGESTER_BYTES_MAX})"
             return _text_reply(500, message, reason="batch-size")
         return None
 
-    def _take_from_bucket(self, node: str, size: int, now_s: float) -> bool:
-        """Refill the node's token bucket, take `size` bytes if it has them, and say if it did."""
-        bucket = self._buckets.get(node, _Bucket(BURST_BYTES, now_s))
-        refill = max(0.0, now_s - bucket.at_s) * RATE_BYTES_PER_S
-        available = min(BURST_BYTES, bucket.bytes_left + refill)
-
-        fits = size <= available
-        self._buckets[node] = _Bucket(available - size if fits else available, now_s)
-        return fits
-
-    def _store(self, streams: list[LokiStream], errors: list[str]) -> Reply:
+    def _store(self, streams: list[LokiStream], validation_errors: list[str]) -> Reply:
         """Keep the entries that are new and recent enough, and answer with the first error."""
         records = []
+        errors = list(validation_errors)
         has_too_many_streams = False
-        for labels, entries in streams:
-            if labels not in self._newest_ns and len(self._newest_ns) >= STREAMS_MAX:
+        for stream in streams:
+            if stream.labels in self._newest_ns or len(self._newest_ns) < STREAMS_MAX:
+                new_lines, stream_errors = self._append_to_stream(stream)
+                records += new_lines
+                errors += stream_errors
+            else:
                 has_too_many_streams = True
-                continue
-
-            newest_ns = self._newest_ns.get(labels, 0)
-            for time_ns, line, metadata in entries:
-                if time_ns < newest_ns - BEHIND_S_MAX * NS_PER_S:
-                    errors.append("entry too far behind")
-                    continue
-                entry_hash = hash((labels, time_ns, line, metadata))
-                if entry_hash not in self._entry_hashes:
-                    self._entry_hashes.add(entry_hash)
-                    records.append(line)
-                    newest_ns = max(newest_ns, time_ns)
-            self._newest_ns[labels] = newest_ns
 
         if has_too_many_streams:
             return _text_reply(429, "maximum active stream limit exceeded", records, reason="429")
@@ -143,10 +135,28 @@ class Loki:
             return _text_reply(400, errors[0], records)
         return Reply(204, records=records)
 
+    def _append_to_stream(self, stream: LokiStream) -> tuple[list[bytes], list[str]]:
+        """Return the lines that were stored, and the errors. A duplicate is dropped silently."""
+        new_lines = []
+        errors = []
+        newest_ns = self._newest_ns.get(stream.labels, 0)
+        for entry in stream.entries:
+            entry_hash = hash((stream.labels, *entry))
+            if entry.time_ns < newest_ns - BEHIND_S_MAX * NS_PER_S:
+                errors.append("entry too far behind")
+            elif entry_hash not in self._entry_hashes:
+                self._entry_hashes.add(entry_hash)
+                new_lines.append(entry.line)
+                newest_ns = max(newest_ns, entry.time_ns)
+
+        self._newest_ns[stream.labels] = newest_ns
+        return new_lines, errors
+
 
 def _text_reply(
     status: int, text: str, records: list[bytes] | None = None, reason: str = ""
 ) -> Reply:
+    """Return a reply in plain text. With a `reason`, it counts as one rejection of that kind."""
     body = f"{text}\n".encode(errors="replace")
     rejected = {reason: 1} if reason else {}
     return Reply(status, body, records or [], rejected, content_type="text/plain")

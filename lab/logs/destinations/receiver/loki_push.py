@@ -1,7 +1,9 @@
 """Parses a request to Loki's push API, in JSON or in protobuf.
 
-A push has *streams*. A stream is a set of labels with its *entries*, each of which is a line with
-its time and its structured metadata. Labels with an empty value are dropped.
+A push has *streams*. A stream is a set of labels with its *entries*, each of which has a time in
+nanoseconds, a line, and optional structured metadata. Labels with an empty value are dropped.
+
+    {"streams": [{"stream": {"app": "shop"}, "values": [["17000...", "hello", {"pod": "a"}]]}]}
 """
 
 import json
@@ -14,7 +16,19 @@ from lab.logs.destinations.receiver.decoding import decompress
 from lab.logs.destinations.receiver.messages import BadRequest, Request
 
 NS_PER_S = 10**9
-_LABEL = re.compile(r'\s*([^\s=,"]+)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|$)')
+_LABEL = re.compile(r'\s*([^\s=,"]+)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|$)')  # This matches `a="b",`.
+
+# These are the numbers of the protobuf fields, by the message that has them.
+_PUSH_STREAMS = 1
+_STREAM_LABELS = 1
+_STREAM_ENTRIES = 2
+_ENTRY_TIME = 1
+_ENTRY_LINE = 2
+_ENTRY_METADATA = 3
+_TIME_SECONDS = 1
+_TIME_NANOSECONDS = 2
+_PAIR_NAME = 1
+_PAIR_VALUE = 2
 
 Labels = frozenset[tuple[str, str]]
 
@@ -58,21 +72,19 @@ def _json_streams(body: bytes) -> Iterator[LokiStream]:
         for stream in push["streams"]:
             pairs = stream.get("stream", {}).items()
             labels = frozenset((name, _as_text(value)) for name, value in pairs if value != "")
-            yield LokiStream(
-                labels, [_json_entry(*value[:3]) for value in stream.get("values") or ()]
-            )
+            entries = [_json_entry(*value[:3]) for value in stream.get("values") or ()]
+            yield LokiStream(labels, entries)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
         raise BadRequest(f"the body is not a push request: {error!r}") from error
 
 
 def _json_entry(time_ns: Any, line: Any, metadata: Any = None) -> LokiEntry:
-    pairs = (
-        (name.encode(errors="replace"), _as_text(value).encode(errors="replace"))
-        for name, value in (metadata or {}).items()
-    )
-    return LokiEntry(
-        int(_as_text(time_ns)), _as_text(line).encode(errors="replace"), frozenset(pairs)
-    )
+    pairs = ((_as_bytes(name), _as_bytes(value)) for name, value in (metadata or {}).items())
+    return LokiEntry(int(_as_text(time_ns)), _as_bytes(line), frozenset(pairs))
+
+
+def _as_bytes(value: Any) -> bytes:
+    return _as_text(value).encode(errors="replace")
 
 
 def _as_text(value: Any) -> str:
@@ -82,10 +94,11 @@ def _as_text(value: Any) -> str:
 
 
 def _protobuf_streams(push: bytes) -> Iterator[LokiStream]:
-    """Read the streams in field 1 of a push. Each has labels in field 1 and entries in field 2."""
-    for stream in protobuf.children(push, 1):
-        labels = _parse_labels(_bytes_field(stream, 1).decode(errors="replace").strip())
-        yield LokiStream(labels, [_protobuf_entry(entry) for entry in protobuf.children(stream, 2)])
+    for stream in protobuf.children(push, _PUSH_STREAMS):
+        label_text = _bytes_field(stream, _STREAM_LABELS).decode(errors="replace")
+        labels = _parse_labels(label_text.strip())
+        entries = [_protobuf_entry(entry) for entry in protobuf.children(stream, _STREAM_ENTRIES)]
+        yield LokiStream(labels, entries)
 
 
 def _parse_labels(text: str) -> Labels:
@@ -98,21 +111,22 @@ def _parse_labels(text: str) -> Labels:
 
 
 def _protobuf_entry(entry: bytes) -> LokiEntry:
-    """Read an entry, whose fields are 1: the timestamp, 2: the line, 3: pairs of metadata."""
     fields = dict(protobuf.fields(entry))
-    timestamp = fields.get(1, b"")
-    line = fields.get(2, b"")
+    timestamp = fields.get(_ENTRY_TIME, b"")
+    line = fields.get(_ENTRY_LINE, b"")
     if not isinstance(timestamp, bytes) or not isinstance(line, bytes):
         raise BadRequest("an entry has a field of the wrong type")
 
     time_fields = dict(protobuf.fields(timestamp))
-    seconds = time_fields.get(1, 0)
-    nanoseconds = time_fields.get(2, 0)
+    seconds = time_fields.get(_TIME_SECONDS, 0)
+    nanoseconds = time_fields.get(_TIME_NANOSECONDS, 0)
     if not isinstance(seconds, int) or not isinstance(nanoseconds, int):
         raise BadRequest("an entry has a field of the wrong type")
 
-    pairs = protobuf.children(entry, 3)
-    metadata = frozenset((_bytes_field(pair, 1), _bytes_field(pair, 2)) for pair in pairs)
+    metadata = frozenset(
+        (_bytes_field(pair, _PAIR_NAME), _bytes_field(pair, _PAIR_VALUE))
+        for pair in protobuf.children(entry, _ENTRY_METADATA)
+    )
     return LokiEntry(seconds * NS_PER_S + nanoseconds, line, metadata)
 
 

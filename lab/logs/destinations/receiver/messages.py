@@ -26,6 +26,7 @@ class Request:
         path: the path without its query.
         body: the body, which is decompressed before an API gets it.
         sent_bytes: the size of the body before decompression.
+        node: the Kubernetes node that the request comes from.
     """
 
     method: str
@@ -44,7 +45,8 @@ class Reply:
         records: the stored records, which the lab will count.
         rejected: the number of rejected requests or items by reason, such as {"batch-size": 1}.
         error: describes a rejection that the status does not show.
-        offered: all lines of the request, also rejected ones. If empty, its body is searched.
+        offered: all lines of the request, also rejected ones. Only Loki's API sets this, because
+            its body may still be compressed, so that the lines cannot be found in it.
     """
 
     status: int

@@ -1,64 +1,69 @@
-"""Keeps what the receiver has observed besides the records.
+"""Keeps what the receiver learns about the shippers' requests, apart from the log lines in them.
 
 The lab needs to know which node sent a pod's lines, because a shipper that reads other nodes' pods
-can hide a loss. It needs the rejections to see that a fault took effect, and to explain why no line
-has arrived.
+can hide a loss. It uses the number of rejections to see that a fault took effect, and the first
+error message to explain why no line has arrived.
 """
 
 import re
 import threading
 from collections import Counter, defaultdict
+from dataclasses import dataclass, field
 from typing import Any
 
 from lab.logs.destinations.receiver.settings import UNKNOWN_NODE
 
 REJECTION_CHARACTERS_MAX = 600
 LINE_ID = re.compile(rb"line:([a-z0-9.-]{1,253}):[0-9]")
-"""Each line that a test writes has an id, line:POD:NUMBER. The group is the pod's name."""
+"""Each line that a test writes has an id such as line:writer-a:17. The group is the pod's name."""
+
+
+@dataclass(slots=True)
+class _Output:
+    first_error: str = ""
+    nodes_by_pod: dict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+
+    def as_json(self) -> dict[str, Any]:
+        senders = {pod: sorted(nodes) for pod, nodes in self.nodes_by_pod.items()}
+        return {"first_rejection": self.first_error, "senders": senders}
 
 
 class Observations:
-    """Holds the observations of all outputs, by their numbers. Any thread may call its methods."""
+    """Collects observations from any thread. `output` is the number of a shipper's output."""
 
     def __init__(self, output_count: int) -> None:
+        self._outputs = [_Output() for _ in range(output_count)]
         self._rejection_counts: Counter[tuple[int, str, str]] = Counter()
-        self._first_rejections = [""] * output_count  # "" means that there was none yet.
-        self._nodes_by_pod: list[dict[str, set[str]]] = [
-            defaultdict(set) for _ in range(output_count)
-        ]
         self._lock = threading.Lock()
 
-    def note_sender(self, output: int, node: str, body: bytes) -> None:
-        """Note that a node has sent the lines in a body, even if they are dropped as duplicates."""
+    def record_sender(self, output: int, node: str, body: bytes) -> None:
+        """Record that a node has sent the lines in a body, even if they are duplicates."""
         if node in ("", UNKNOWN_NODE):
             return
 
         pods = set(LINE_ID.findall(body))
         with self._lock:
             for pod in pods:
-                self._nodes_by_pod[output][pod.decode()].add(node)
+                self._outputs[output].nodes_by_pod[pod.decode()].add(node)
 
-    def note_rejection(self, output: int, description: str) -> None:
-        """Keep the description of a rejection, if it is the output's first."""
+    def keep_first_error(self, output: int, message: str) -> None:
+        """Keep an error message for the user, unless the output already has one."""
+        observed = self._outputs[output]
         with self._lock:
-            if not self._first_rejections[output]:
-                self._first_rejections[output] = description.strip()[:REJECTION_CHARACTERS_MAX]
+            if not observed.first_error:
+                observed.first_error = message.strip()[:REJECTION_CHARACTERS_MAX]
 
-    def count_rejection(self, output: int, node: str, reason: str, count: int = 1) -> None:
+    def count_rejections(self, output: int, node: str, reason: str, count: int = 1) -> None:
+        """Add to the number of a node's requests or bulk items that were rejected for a reason."""
         with self._lock:
             self._rejection_counts[output, node, reason] += count
 
-    def rejections(self) -> list[list[int | str]]:
+    def rejection_counts(self) -> list[list[int | str]]:
         """Return rows of output, node, reason and count, such as [0, "worker2", "429", 17]."""
         with self._lock:
             return [[*key, count] for key, count in self._rejection_counts.items() if count]
 
-    def outputs(self) -> list[dict[str, Any]]:
-        """Return each output's first rejection, and the nodes that have sent each pod's lines."""
-        summaries = []
+    def output_summaries(self) -> list[dict[str, Any]]:
+        """Return each output's first error, and the nodes that have sent each pod's lines."""
         with self._lock:
-            for output, nodes_by_pod in enumerate(self._nodes_by_pod):
-                rejection = self._first_rejections[output]
-                senders = {pod: sorted(nodes) for pod, nodes in nodes_by_pod.items()}
-                summaries.append({"first_rejection": rejection, "senders": senders})
-        return summaries
+            return [observed.as_json() for observed in self._outputs]

@@ -54,7 +54,7 @@ class OpenSearchFailed(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class _UnreadRange:
+class _Range:
     """Holds the sequence numbers from `first` to `last` in an index, and their documents' size."""
 
     output: int
@@ -64,23 +64,58 @@ class _UnreadRange:
     size_bytes: int
 
 
+class _UnreadRanges:
+    """Queues the ranges that were written and not yet read. Any thread may call its methods."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._ranges: deque[_Range] = deque()
+        self._last_written: dict[str, int] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._ranges)
+
+    def add(self, ranges: list[_Range]) -> None:
+        with self._lock:
+            for written in ranges:
+                self._last_written[written.index] = written.last
+                self._join_or_append(written)
+
+    def _join_or_append(self, new: _Range) -> None:
+        """Extend the last range of the same index, if one search can still return all of it."""
+        same_index = (queued for queued in reversed(self._ranges) if queued.index == new.index)
+        if old := next(same_index, None):
+            joined = replace(old, last=new.last, size_bytes=old.size_bytes + new.size_bytes)
+            if joined.last - joined.first < PAGE_ITEMS and joined.size_bytes <= PAGE_BYTES:
+                self._ranges[self._ranges.index(old)] = joined
+                return
+        self._ranges.append(new)
+
+    def pop(self) -> tuple[_Range, int]:
+        """Remove the oldest range. Return it with the highest sequence number of its index."""
+        with self._lock:
+            oldest = self._ranges.popleft()
+            return oldest, self._last_written[oldest.index]
+
+    def put_back(self, oldest: _Range) -> None:
+        with self._lock:
+            self._ranges.appendleft(oldest)
+
+
 class OpenSearch:
-    """Talks to the OpenSearch in this pod. Each lock guards the attributes that follow it."""
+    """Talks to the OpenSearch in this pod. Any thread may call its methods."""
 
     def __init__(self, port: int) -> None:
         self._port = port
+        self._unread = _UnreadRanges()
 
         self._writers_lock = threading.Lock()
         self._writers: dict[int, BulkWriter] = {}
         self._write_slots = threading.Semaphore(WRITES_MAX)
 
-        self._unread_lock = threading.Lock()
-        self._unread: deque[_UnreadRange] = deque()
-        self._last_written: dict[str, int] = {}
-
-        self._read_lock = threading.Lock()
-        self._last_refreshed: dict[str, int] = {}
-        self._id_hashes: set[int] = set()
+        self._read_lock = threading.Lock()  # It guards the two collections below.
+        self._last_refreshed: dict[str, int] = {}  # Each index is searchable up to this number.
+        self._id_hashes: set[int] = set()  # These documents were already read.
 
     def prepare(self) -> None:
         """Give all future indices one shard, whose sequence numbers then order their documents."""
@@ -110,38 +145,12 @@ class OpenSearch:
         results: list[dict[str, Any]] = []
         for result_by_action in results_by_action:
             results += result_by_action.values()
-        self._note_written(output, page, results)
+        self._unread.add(_written_ranges(output, page, results))
 
+        # The shipper sees only its own name of the index.
         for result in results:
             result["_index"] = result["_index"].replace(suffix, "")
         return results_by_action
-
-    def _note_written(self, output: int, items: list[Item], results: list[dict[str, Any]]) -> None:
-        # An index has one writer, so the sequence numbers of a request are consecutive.
-        ranges: dict[str, _UnreadRange] = {}
-        for item, result in zip(items, results, strict=True):
-            number = result.get("_seq_no")
-            if number is None or result.get("result") == "noop":
-                continue
-            index = result["_index"]
-            so_far = ranges.get(index) or _UnreadRange(output, index, number, number, 0)
-            size_bytes = so_far.size_bytes + len(item.source)
-            ranges[index] = _UnreadRange(output, index, so_far.first, number, size_bytes)
-
-        with self._unread_lock:
-            for written in ranges.values():
-                self._last_written[written.index] = written.last
-                self._queue_range(written)
-
-    def _queue_range(self, new: _UnreadRange) -> None:
-        """Join a range to the last one of its index if both fit in a page, or else append it."""
-        old = next((queued for queued in reversed(self._unread) if queued.index == new.index), None)
-        if old:
-            joined = replace(old, last=new.last, size_bytes=old.size_bytes + new.size_bytes)
-            if joined.last - joined.first < PAGE_ITEMS and joined.size_bytes <= PAGE_BYTES:
-                self._unread[self._unread.index(old)] = joined
-                return
-        self._unread.append(new)
 
     def read_page(self, spool: Spool) -> bool:
         """Copy the oldest unread documents to the spool, and return whether more remain.
@@ -150,21 +159,18 @@ class OpenSearch:
             OpenSearchFailed: OpenSearch does not answer. The next call reads the same documents.
         """
         with self._read_lock:
-            with self._unread_lock:
-                if not self._unread:
-                    return False
-                unread = self._unread.popleft()
-                last_written = self._last_written[unread.index]
+            if not self._unread:
+                return False
 
+            unread, last_written = self._unread.pop()
             try:
                 spool.add(unread.output, self._fetch_new_documents(unread, last_written))
             except (OpenSearchFailed, BadRequest) as error:
-                with self._unread_lock:
-                    self._unread.appendleft(unread)
+                self._unread.put_back(unread)
                 raise OpenSearchFailed(str(error)) from error
             return bool(self._unread)
 
-    def _fetch_new_documents(self, unread: _UnreadRange, last_written: int) -> list[bytes]:
+    def _fetch_new_documents(self, unread: _Range, last_written: int) -> list[bytes]:
         """Fetch the documents in a range. Remember their ids, and skip those seen before."""
         # A search finds only what was written before the last refresh.
         path = "/" + quote(unread.index, safe="")
@@ -209,6 +215,20 @@ class OpenSearch:
             excerpt = answer[:300].decode(errors="replace")
             raise OpenSearchFailed(f"OpenSearch answers {response.status} {excerpt}")
         return answer
+
+
+def _written_ranges(output: int, items: list[Item], results: list[dict[str, Any]]) -> list[_Range]:
+    """Return a range for each index. An index has one writer, so the numbers are consecutive."""
+    ranges: dict[str, _Range] = {}
+    for item, result in zip(items, results, strict=True):
+        number = result.get("_seq_no")
+        if number is None or result.get("result") == "noop":  # The item has stored nothing.
+            continue
+        index = result["_index"]
+        so_far = ranges.get(index) or _Range(output, index, number, number, size_bytes=0)
+        size_bytes = so_far.size_bytes + len(item.source)
+        ranges[index] = _Range(output, index, so_far.first, number, size_bytes)
+    return list(ranges.values())
 
 
 def _encode_item(item: Item, suffix: str) -> bytes:

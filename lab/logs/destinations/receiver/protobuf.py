@@ -50,13 +50,11 @@ def children(message: bytes, field_number: int) -> list[bytes]:
 
 
 def _read_varint(message: bytes, position: int) -> tuple[int, int]:
-    """Return the varint at a position, and the position after it."""
+    """Return the varint at a position, and the position after it. The bytes 96 01 are 150."""
     value = 0
-    shift = 0
     # Each byte has seven bits of the value, lowest first. Its top bit says that more follow.
-    for byte in message[position : position + _VARINT_BYTES_MAX]:
-        value |= (byte & 0x7F) << shift
-        shift += 7
+    for index, byte in enumerate(message[position : position + _VARINT_BYTES_MAX]):
+        value |= (byte & 0x7F) << (7 * index)
         if byte < 0x80:
-            return value, position + shift // 7
+            return value, position + index + 1
     raise BadRequest("the protobuf message has an incomplete number")

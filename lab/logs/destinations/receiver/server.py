@@ -15,182 +15,52 @@ import socket
 import sys
 import threading
 import time
-from collections.abc import Callable
-from dataclasses import replace
 from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any, NoReturn
 
 from lab.logs.destinations.receiver import apis
-from lab.logs.destinations.receiver.bulk import BulkApi
-from lab.logs.destinations.receiver.decoding import decompress, read_body
-from lab.logs.destinations.receiver.loki import Loki
-from lab.logs.destinations.receiver.messages import BadRequest, Reply, Request, to_json
+from lab.logs.destinations.receiver.decoding import read_body
+from lab.logs.destinations.receiver.dispatch import Receiver
+from lab.logs.destinations.receiver.messages import BadRequest, Reply, Request
 from lab.logs.destinations.receiver.observations import Observations
-from lab.logs.destinations.receiver.opensearch import OpenSearch, OpenSearchFailed
 from lab.logs.destinations.receiver.settings import (
     FAULT_HEADER,
     LOOPBACK,
     NO_FAULT,
     NODE_HEADER,
     OUTPUT_HEADER,
-    STATUS_BY_FAULT,
-    TOO_LARGE,
     ReceiverSettings,
 )
-from lab.logs.destinations.receiver.spool import Spool
 
 FAULT_POLL_S = 0.05
 _LOG_ENTRY = re.compile(r"([0-9]+) (\S+) (\S+) (.*)")
 """The proxy logs a rejection as OUTPUT NODE GRPC_STATUS DESCRIPTION."""
 
 
-class Receiver:
-    """Answers the requests of the shippers and of the lab."""
-
-    def __init__(self, settings: ReceiverSettings, now_s: Callable[[], float] = time.time) -> None:
-        self._settings = settings
-        self._spool = Spool()
-        self._opensearch = OpenSearch(settings.ports["opensearch"])
-        self._opensearch_failure = ""  # A failed write sets this message, and it stays.
-        self.observations = Observations(len(settings.kinds))
-
-        self._loki_apis: dict[int, Loki] = {}
-        self._bulk_apis: dict[int, BulkApi] = {}
-        for output, kind in enumerate(settings.kinds):
-            if kind == "loki":
-                self._loki_apis[output] = Loki(now_s)
-            elif kind == "opensearch":
-                self._bulk_apis[output] = BulkApi(self._opensearch, output)
-
-    def answer_shipper(
-        self, output: int, request: Request, encoding: str = "", fault: str = NO_FAULT
-    ) -> Reply:
-        """Answer an output's request, whose body is still encoded, and keep its records."""
-        if fault in STATUS_BY_FAULT:
-            answer = _fault_answer(request, fault)
-        else:
-            answer = self._decode_and_answer(output, request, encoding, fault)
-
-        self._spool.add(output, answer.records)
-        for reason, count in answer.rejected.items():
-            self.observations.count_rejection(output, request.node, reason, count)
-        if answer.error or answer.status >= 400:
-            text = answer.error or answer.body.decode(errors="replace")
-            description = f"{request.method} {request.path} got the status {answer.status}; {text}"
-            self.observations.note_rejection(output, description)
-        return answer
-
-    def _decode_and_answer(self, output: int, request: Request, encoding: str, fault: str) -> Reply:
-        # The Loki API always decompresses protobuf as Snappy, whether a shipper says so or not.
-        if output in self._loki_apis and encoding == "snappy":
-            encoding = ""
-
-        try:
-            body = decompress(request.body, encoding)
-            decoded = replace(request, body=body, sent_bytes=len(request.body))
-            answer = self._ask_api(output, decoded, fault)
-        except BadRequest as error:
-            return _bad_request_answer(error)
-        except OpenSearchFailed as error:
-            self._opensearch_failure = str(error)
-            return Reply(503, to_json({"error": str(error)}))
-
-        self.observations.note_sender(output, request.node, b"\0".join(answer.offered) or body)
-        return answer
-
-    def _ask_api(self, output: int, request: Request, fault: str) -> Reply:
-        if fault == TOO_LARGE:
-            return apis.reject_grpc_message(request)
-
-        match self._settings.kinds[output]:
-            case "opensearch":
-                api = self._bulk_apis[output]
-                return api.answer(request, reject_every_second=fault == "bulk-items")
-            case "loki":
-                return self._loki_apis[output].answer(request)
-            case "splunk":
-                return apis.answer_splunk(request)
-            case "json":
-                return apis.answer_json(request)
-            case _:
-                return apis.answer_otlp(request)
-
-    def answer_lab(self, path: str) -> Reply:
-        """Answer /rejections, /ready or /batches/AFTER."""
-        if path == "/rejections":
-            return Reply(200, to_json({"rejections": self.observations.rejections()}))
-
-        # After a server has failed, a count would blame the shipper, so the lab gets none.
-        if problem := self._probe_other_servers() or self._opensearch_failure:
-            return Reply(503, to_json({"message": problem}))
-
-        try:
-            if path != "/ready":
-                return self._answer_batches(path)
-            if self._bulk_apis:
-                self._opensearch.prepare()
-        except OpenSearchFailed as error:
-            return Reply(503, to_json({"message": str(error)}))
-        return Reply(200, b"{}")
-
-    def _answer_batches(self, path: str) -> Reply:
-        has_more_documents = self._opensearch.read_page(self._spool)
-        batches, has_more_batches = self._spool.read(after=int(path.removeprefix("/batches/")))
-        page = {
-            "batches": batches,
-            "more": has_more_documents or has_more_batches,
-            "outputs": self.observations.outputs(),
-        }
-        return Reply(200, to_json(page))
-
-    def _probe_other_servers(self) -> str | None:
-        """Connect to the pod's other programs. Say which one is not running, or return None."""
-        for name, port in self._settings.servers.items():
-            try:
-                socket.create_connection((LOOPBACK, port), timeout=0.2).close()
-            except ConnectionRefusedError:
-                return f"{name} is not running"
-            except OSError:  # The program is busy or frozen.
-                continue
-        return None
-
-
-def _fault_answer(request: Request, fault: str) -> Reply:
-    status = STATUS_BY_FAULT[fault]
-    if status == 401:
-        message = "the login is not accepted"
-    else:
-        message = "the lab rejects this request for a while"
-
-    # Only a request that can carry lines counts as rejected.
-    rejected = {fault: int(request.method in ("POST", "PUT"))}
-    return Reply(status, to_json({"error": message}), rejected=rejected)
-
-
-def _bad_request_answer(error: BadRequest) -> Reply:
-    rejected = {"batch-size": int(error.status == 413)}
-    return Reply(error.status, to_json({"error": str(error)}), rejected=rejected)
-
-
 class _Handler(BaseHTTPRequestHandler):
-    """Passes the requests of one connection to the receiver, and sends its answers."""
+    """Serves one connection. A subclass says how a request is answered."""
 
     protocol_version = "HTTP/1.1"
     disable_nagle_algorithm = True
 
-    def __init__(self, receiver: Receiver, for_lab: bool, *arguments: Any) -> None:
+    def __init__(self, receiver: Receiver, *arguments: Any) -> None:
         self._receiver = receiver
-        self._for_lab = for_lab
         super().__init__(*arguments)
 
     def handle(self) -> None:
         with contextlib.suppress(ConnectionError):
             super().handle()
 
+    def log_message(self, *_: Any) -> None:
+        """Log nothing, because a shipper on the core node would ship these lines and cause more."""
+
+    def _answer(self) -> Reply:
+        raise NotImplementedError
+
     def _serve(self) -> None:
-        answer = self._receiver.answer_lab(self.path) if self._for_lab else self._answer_shipper()
+        answer = self._answer()
 
         self.send_response(answer.status)
         self.send_header("Content-Type", answer.content_type)
@@ -211,16 +81,23 @@ class _Handler(BaseHTTPRequestHandler):
 
     do_GET = do_HEAD = do_POST = do_PUT = do_DELETE = do_OPTIONS = _serve  # noqa: N815
 
-    def _answer_shipper(self) -> Reply:
+
+class _LabHandler(_Handler):
+    def _answer(self) -> Reply:
+        return self._receiver.answer_lab(self.path)
+
+
+class _ShipperHandler(_Handler):
+    def _answer(self) -> Reply:
         header = self.headers.get
         output = int(header(OUTPUT_HEADER, "0"))
         node = header(NODE_HEADER, "")
+        length = header("Content-Length", "")
         try:
-            body = read_body(
-                self.rfile, header("Content-Length", ""), header("Transfer-Encoding", "")
-            )
+            body = read_body(self.rfile, length, header("Transfer-Encoding", ""))
         except BadRequest as error:
-            return self._reject_unread_body(output, node, error)
+            self.close_connection = True  # The rest of the body may still be in the stream.
+            return self._receiver.reject_unread_body(output, node, error)
 
         path = self.path.partition("?")[0]
         request = Request(self.command, path, body, header("Content-Type", "").lower(), node=node)
@@ -228,24 +105,9 @@ class _Handler(BaseHTTPRequestHandler):
         fault = header(FAULT_HEADER, NO_FAULT)
         return self._receiver.answer_shipper(output, request, encoding, fault)
 
-    def _reject_unread_body(self, output: int, node: str, error: BadRequest) -> Reply:
-        self.close_connection = True
-        answer = _bad_request_answer(error)
-
-        observations = self._receiver.observations
-        observations.count_rejection(output, node, "batch-size", answer.rejected["batch-size"])
-        observations.note_rejection(output, f"a request got the status {error.status}; {error}")
-        return answer
-
-    def log_message(self, *_: Any) -> None:
-        """Log nothing, because a shipper on the core node would ship these lines and cause more."""
-
 
 class _Server(ThreadingHTTPServer):
     request_queue_size = 1024
-
-    def __init__(self, receiver: Receiver, address: tuple[str, int], *, for_lab: bool) -> None:
-        super().__init__(address, partial(_Handler, receiver, for_lab))
 
 
 def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoReturn:
@@ -254,15 +116,15 @@ def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoRetur
         line = log.recv(2048).decode(errors="replace")
         if entry := _LOG_ENTRY.match(line):
             output, node, grpc_status, description = entry.groups()
-            observations.note_rejection(int(output), description)
+            observations.keep_first_error(int(output), description)
             if grpc_status == str(apis.GRPC_RESOURCE_EXHAUSTED):
-                observations.count_rejection(int(output), node, "batch-size")
+                observations.count_rejections(int(output), node, "batch-size")
 
 
 def _follow_faults(settings: ReceiverSettings) -> NoReturn:
     """Copy the injected rejections from their folder to the proxy's map.
 
-    A fault is a file, so that the lab can heal it whatever state the pod is in.
+    A fault is a file such as worker2.503, so that the lab can heal it whatever state the pod is in.
     """
     applied = dict.fromkeys(settings.nodes, NO_FAULT)
     while True:
@@ -290,7 +152,8 @@ def main(settings_file: str) -> None:
 
     proxy_log = socket.socket(type=socket.SOCK_DGRAM)
     proxy_log.bind((LOOPBACK, settings.ports["log"]))
-    shipper_server = _Server(receiver, (LOOPBACK, settings.ports["receiver"]), for_lab=False)
+    shipper_address = (LOOPBACK, settings.ports["receiver"])
+    shipper_server = _Server(shipper_address, partial(_ShipperHandler, receiver))
     background_jobs = (
         shipper_server.serve_forever,
         partial(_follow_proxy_log, receiver.observations, proxy_log),
@@ -299,7 +162,7 @@ def main(settings_file: str) -> None:
     for job in background_jobs:
         threading.Thread(target=job, daemon=True).start()
 
-    lab_server = _Server(receiver, (settings.address, settings.ports["lab"]), for_lab=True)
+    lab_server = _Server((settings.address, settings.ports["lab"]), partial(_LabHandler, receiver))
     lab_server.serve_forever()
 
 

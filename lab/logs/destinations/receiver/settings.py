@@ -26,22 +26,12 @@ STATUS_BY_FAULT = {"429": 429, "500": 500, "503": 503, "login": 401, WRONG_LOGIN
 
 @dataclass(frozen=True, slots=True)
 class ReceiverSettings:
-    """Holds the receiver's settings.
+    """Holds the receiver's settings."""
 
-    Args:
-        kinds: the kind of each output, by its number.
-        nodes: the names of the nodes.
-        address: the address at which the lab connects.
-        ports: the ports `receiver`, `lab` and `opensearch`, and the proxy's `admin` and `log`.
-        servers: a port of each other program in the pod, by the program's name.
-        faults_folder: has a file NODE.REASON for each injected rejection.
-        faults_map: the name of the proxy's map from nodes to reasons.
-    """
-
-    kinds: list[str]
+    kinds: list[str]  # Each output has a kind, such as "loki". Its position is its number.
     nodes: list[str]
-    address: str
-    ports: dict[str, int]
-    servers: dict[str, int]
-    faults_folder: str
-    faults_map: str
+    address: str  # The lab connects to this address.
+    ports: dict[str, int]  # The receiver uses `receiver`, `lab`, `opensearch`, `admin` and `log`.
+    servers: dict[str, int]  # This has a port of each other program, such as {"HAProxy": 9302}.
+    faults_folder: str  # It has a file NODE.REASON for each injected rejection.
+    faults_map: str  # This is the name of the proxy's map from nodes to reasons.

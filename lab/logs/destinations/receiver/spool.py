@@ -50,8 +50,8 @@ class Spool:
         if not records:
             return
 
-        # Other records must not count: the lab compares the numbers of ids and of records to
-        # recognise a line that one record has twice.
+        # The lab recognises a line that is repeated within one record by finding more ids than
+        # records. Records without an id would hide that, so they are left out.
         kept = list(filter(LINE_ID.search, records)) or [records[0][:SAMPLE_BYTES]]
         # With a line break between them, two records would look like lines that a shipper joined.
         payload = b"\0".join(kept)
