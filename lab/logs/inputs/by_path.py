@@ -32,7 +32,8 @@ from lab.logs.inputs.manifests import (
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
 from lab.logs.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
-from lab.logs.inputs.wrappers.kustomization import GENERATOR_KIND, refers_to, render_kustomization
+from lab.logs.inputs.wrappers.kustomization import refers_to, render_kustomization
+from lab.logs.inputs.wrappers.kustomize_charts import GENERATOR_KIND
 from lab.logs.inputs.wrappers.objects import unwrap, wrappers_in
 from lab.logs.inputs.wrappers.renderer import Renderer
 from lab.logs.table import SHIPPERS

@@ -23,9 +23,10 @@ from lab.logs.inputs.extra_files import ExtraFiles, read_extra_files
 from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import ARCHIVE_SUFFIXES, Release, is_local
+from lab.logs.inputs.wrappers.candidates import UnknownRelease
 from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
 from lab.logs.inputs.wrappers.objects import generated_wrappers, unwrap
-from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer, UnknownRelease
+from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
 from lab.logs.inputs.wrappers.repository import Repository
 
 WRAPPERS_MAX = 5

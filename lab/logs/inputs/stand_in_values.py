@@ -10,7 +10,7 @@ import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from lab.logs.formats.reader import Role
+from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text
 from lab.logs.inputs.credentials import CREDENTIAL_NAME
 from lab.logs.inputs.draft import Key, dns_label

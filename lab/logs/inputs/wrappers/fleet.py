@@ -22,7 +22,8 @@ def refuse_fleet_bundle(file: TextFile, chart: str = "") -> None:
     if posixpath.basename(file.label) not in FLEET_NAMES and not _FLEET_KEY.search(file.text):
         return
 
-    bundle = section(next(iter(yaml_documents(file)), None))
+    documents = yaml_documents(file)
+    bundle = section(documents[0]) if documents else {}
     if section(bundle, "helm"):
         cause = "it is a bundle of Rancher Fleet, which the lab does not read"
         advice = f"give its chart and its values: {_equivalent_command(bundle, file.label, chart)}"
@@ -30,25 +31,27 @@ def refuse_fleet_bundle(file: TextFile, chart: str = "") -> None:
 
 
 def _equivalent_command(bundle: dict[str, Any], path: str, given_chart: str) -> str:
+    """Return a command such as `lab shipper test ./chart --release logs -f values.yaml`."""
     helm = section(bundle, "helm")
     folder = posixpath.dirname(path)
     name = str(helm.get("chart", "."))
     repository = without_login(str(helm.get("repo", "")))
+    version = ["--version", str(helm["version"])] if helm.get("version") else []
 
     preparation = ""
-    version = helm.get("version")
-    if given_chart or not (repository or "://" in name):
-        chart = given_chart or posixpath.normpath(posixpath.join(folder, name))
-        version = None
-    elif repository and not repository.startswith("oci://"):
+    words = ["lab", "shipper", "test"]
+    if given_chart:
+        words.append(given_chart)
+    elif repository.startswith("oci://"):
+        words += [repository, *version]
+    elif repository:
         preparation = f"helm repo add fleet-chart {shlex.quote(repository)} && "
-        chart = f"fleet-chart/{name}"
+        words += [f"fleet-chart/{name}", *version]
+    elif "://" in name:
+        words += [without_login(name), *version]
     else:
-        chart = repository or without_login(name)
+        words.append(posixpath.normpath(posixpath.join(folder, name)))
 
-    words = ["lab", "shipper", "test", chart]
-    if version:
-        words += ["--version", str(version)]
     if release := helm.get("releaseName"):
         words += ["--release", str(release)]
     if namespace := bundle.get("namespace") or bundle.get("defaultNamespace"):

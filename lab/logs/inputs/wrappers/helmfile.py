@@ -8,7 +8,7 @@ import json
 import os
 import re
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 from pydantic import Field
 
@@ -21,17 +21,24 @@ from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.manifests import RENDER_TIMEOUT_S, read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import Origin, Release
+from lab.logs.inputs.wrappers.candidates import Candidate
 from lab.logs.inputs.wrappers.fields import Fields
-from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
+from lab.logs.inputs.wrappers.renderer import Renderer
 
 HELMFILE_NAMES = ("helmfile.yaml", "helmfile.yml", "helmfile.yaml.gotmpl", "helmfile.d")
 _NEEDS_HELMFILE = re.compile(
     r"\{\{|\.gotmpl|^(?:bases|helmfiles):|^[ -]+(?:inherit|condition|\w+Template):"
 )
+"""This matches a line with a template, an include or a condition, which only helmfile can read."""
 _RELEASE_WITH_CHART = re.compile(r"(?m)^releases:[^\n]*\n(?:[ #-].*\n|\n)*?[ -]+chart:")
+"""This matches `releases:` if one of the indented lines below it has the key `chart`."""
 _UNSUPPORTED_FIELDS = (
-    *("secrets", "jsonPatches", "strategicMergePatches"),
-    *("transformers", "postRenderer", "dependencies"),
+    "secrets",
+    "jsonPatches",
+    "strategicMergePatches",
+    "transformers",
+    "postRenderer",
+    "dependencies",
 )
 
 
@@ -67,11 +74,18 @@ class _State(Fields):
     environment_values: dict[str, Any] = Field({}, alias="renderedvalues")
 
     def installs(self, release: dict[str, Any]) -> bool:
-        """Return whether a release is enabled. Its `condition` names a value that must be true."""
+        """Return whether a release is enabled. A `condition` such as logs.enabled must be true."""
         if release.get("installed") is False:
             return False
         *parents, key = str(release.get("condition") or "").split(".")
         return not key or section(self.environment_values, *parents).get(key) is True
+
+
+class _StateFile(NamedTuple):
+    """Holds a state, and the folder in which its relative paths start."""
+
+    folder: Path
+    state: _State
 
 
 def is_helmfile(file: TextFile) -> bool:
@@ -84,18 +98,16 @@ def is_helmfile(file: TextFile) -> bool:
 
 def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> TextFile:
     """Return the objects of the shipper's release. `file` is None if `path` is a folder."""
-    if file is None or any(
-        _NEEDS_HELMFILE.search(line.partition(" #")[0]) for line in file.lines()
-    ):
-        states = _run_helmfile_build(path, renderer)
+    if file is None or _needs_helmfile(file):
+        state_files = _run_helmfile_build(path, renderer)
     else:
-        states = [(path.parent, _read_state(file))]
+        state_files = [_StateFile(path.parent, _read_state(file))]
 
-    candidates = [
-        Candidate(str(entry.get("name")), str(entry.get("chart")), (folder, state, entry))
-        for folder, state in states
-        for entry in filter(state.installs, state.releases)
-    ]
+    candidates = []
+    for folder, state in state_files:
+        for entry in filter(state.installs, state.releases):
+            content = (folder, state, entry)
+            candidates.append(Candidate(str(entry.get("name")), str(entry.get("chart")), content))
     chosen = renderer.choose(candidates)
     folder, state, entry = chosen.content
 
@@ -120,6 +132,11 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
     return renderer.render_tested(release)
 
 
+def _needs_helmfile(file: TextFile) -> bool:
+    without_comments = (line.partition(" #")[0] for line in file.lines())
+    return any(_NEEDS_HELMFILE.search(line) for line in without_comments)
+
+
 def _read_state(file: TextFile) -> _State:
     """Read a plain helmfile. Later documents replace fields, but their repositories add up."""
     fields = {}
@@ -131,8 +148,8 @@ def _read_state(file: TextFile) -> _State:
     return _State().model_copy(update=fields | {"repositories": repositories})
 
 
-def _run_helmfile_build(path: Path, renderer: Renderer) -> list[tuple[Path, _State]]:
-    """Let helmfile fill in templates and environments. Return pairs of a folder and its state."""
+def _run_helmfile_build(path: Path, renderer: Renderer) -> list[_StateFile]:
+    """Let helmfile fill in templates and environments."""
     name = shown_path(path)
     program = shell.which("helmfile")
     if program is None:
@@ -161,14 +178,17 @@ def _run_helmfile_build(path: Path, renderer: Renderer) -> list[tuple[Path, _Sta
         f"The templates of {name} are filled in for the environment {environment}; "
         "HELMFILE_ENVIRONMENT selects another."
     )
+    return _parse_build_output(result.out, f"the output of helmfile for {name}")
 
-    # After the split, the path of each source file is followed by its text.
-    _, *parts = re.split(r"(?m)^---\n#  Source: (.*)$", result.out)
-    label = f"the output of helmfile for {name}"
-    return [
-        (Path(source).absolute().parent, _read_state(TextFile("", label, text)))
-        for source, text in zip(parts[::2], parts[1::2], strict=True)
-    ]
+
+def _parse_build_output(output: str, label: str) -> list[_StateFile]:
+    """Split the output at its headers, which are the lines `---` and `#  Source: PATH`."""
+    state_files = []
+    for document in re.split(r"(?m)^---\n#  Source: ", output)[1:]:
+        source = document.partition("\n")[0]
+        state = _read_state(TextFile("", label, document.removeprefix(source)))
+        state_files.append(_StateFile(Path(source).absolute().parent, state))
+    return state_files
 
 
 def _set_chart(release: Release, written: _Release, state: _State, folder: Path) -> None:
@@ -190,7 +210,8 @@ def _add_values(
     release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer
 ) -> None:
     handler = written.missing_file_handler or state.missing_file_handler
-    for index, entry in enumerate(written.values or [{}]):  # `lab shipper fix` may add values.
+    # A release without values gets an empty mapping, to which `lab shipper fix` can add some.
+    for index, entry in enumerate(written.values or [{}]):
         if isinstance(entry, dict):
             origin = Origin("helmfile", written.name, ("values", index))
             release.values.append(inline_values(entry, release.label, origin))
@@ -215,7 +236,7 @@ def _add_settings(release: Release, option: str, settings: list[_Setting], folde
         if setting.file:
             release.set_text(setting.name, read_text_file(folder / setting.file, setting.file).text)
         elif setting.values:
-            items = ",".join(map(_escaped, setting.values))
+            items = ",".join(map(_escaped, setting.values))  # Helm writes a list as {a,b}.
             release.settings.append((option, f"{setting.name}={{{items}}}"))
         else:
             release.settings.append((option, f"{setting.name}={_escaped(setting.value)}"))

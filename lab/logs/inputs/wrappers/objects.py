@@ -12,8 +12,11 @@ from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, section
 from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.wrappers import argo, flux
-from lab.logs.inputs.wrappers.renderer import Candidate, Renderer
+from lab.logs.inputs.wrappers.candidates import Candidate
+from lab.logs.inputs.wrappers.renderer import Renderer
 
+# The first pattern finds the apiVersion of a wrapper, and the second that of any object which
+# only Flux or Argo CD can use, such as a HelmRepository.
 _WRAPPER_API = re.compile(r"helm\.toolkit\.fluxcd\.io/|argoproj\.io/v")
 _CONTROLLER_API = re.compile(r"(?:\w+\.toolkit\.fluxcd|argoproj)\.io/")
 
@@ -30,8 +33,8 @@ def wrappers_in(files: Sequence[TextFile]) -> list[Candidate[Object]]:
 def generated_wrappers(renderer: Renderer) -> list[str]:
     """Return the names of the wrappers that a chart or another wrapper has generated."""
     pending = _pending_wrappers(renderer.files, renderer)
-    is_generated = renderer.tested or renderer.unwrapped
-    return [wrapper.name for wrapper in pending] if is_generated else []
+    has_rendered_something = renderer.tested or renderer.unwrapped
+    return [wrapper.name for wrapper in pending] if has_rendered_something else []
 
 
 def unwrap(
@@ -53,8 +56,12 @@ def unwrap(
 
     chosen = renderer.choose(_with_names(wrappers, names) or wrappers).content
     renderer.unwrapped.append(chosen)
-    renderer.added = []  # The objects from -f are in the repository, and are selected below.
+
+    # The wrapper may refer to any of the objects. Those from -f are already in the repository, and
+    # stay last, so that they win. The neighbours below include them, so they are not added again.
     renderer.repository.objects[:0] = objects
+    renderer.added = []
+
     if flux.is_helm_release(chosen):
         rendered = [flux.render_helm_release(chosen, renderer)]
     else:
@@ -84,6 +91,7 @@ def _with_names(
 
 
 def _is_installed_too(item: Object, renderer: Renderer) -> bool:
+    """Return whether an object beside the wrapper belongs to the shipper, as a Secret may."""
     is_in_namespace = section(item, "metadata").get("namespace") in (None, "", renderer.namespace)
     is_for_controller = _CONTROLLER_API.match(str(item.get("apiVersion")))
     return is_in_namespace and not is_for_controller and item not in renderer.repository.used

@@ -1,85 +1,57 @@
-"""Selects the shipper's release in a wrapper, applies the user's options to it, and renders it.
+"""Renders the Helm releases of a wrapper, and applies the user's options to the shipper's.
 
-A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values. All
-code that reads an input shares one `Renderer`, and adds to it. `Renderer.draft` then ends the work.
+A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
+One `Renderer` is passed to all code that reads the user's input. That code calls `choose` to find
+the log shipper's release, `render_tested` for that release, and `render` for any other. Finally,
+`draft` combines the rendered objects with the notes that were collected on the way.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Generic, TypeVar
 
 from lab.core.errors import Refused
-from lab.core.formatting import join_with_and
 from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.table import FORMATS, format_named
 from lab.logs.formats.text import TextFile
 from lab.logs.inputs import chart as charts
 from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.draft import Draft, dns_label
 from lab.logs.inputs.manifests import draft_of_files, shown_path
-from lab.logs.inputs.programs import is_other_program, other_program_title, shipper_title
 from lab.logs.inputs.release import Release, is_local
 from lab.logs.inputs.unused_values import ineffective_file_warnings, unknown_keys
+from lab.logs.inputs.wrappers.candidates import Candidate, T, choose_shipper
 from lab.logs.inputs.wrappers.repository import Repository
 
 FindProgram = Callable[[], str | Path]
 """This returns the path of a program, and may download it first."""
 GENERATED_NAME = "release-name"
 """Helm gives this name to a release that has none."""
-_NAMES_LISTED_MAX = 10
-T = TypeVar("T")
-
-
-class UnknownRelease(Refused):
-    """A wrapper lacks the release that the user names. One of its releases may generate it."""
-
-
-@dataclass(frozen=True, slots=True)
-class Candidate(Generic[T]):
-    """Holds a wrapper's release as it is written. `content` is what its tool needs to render it."""
-
-    name: str
-    chart: str
-    content: T
-
-    @property
-    def chart_name(self) -> str:
-        return self.chart.rstrip("/").rpartition("/")[2]
 
 
 @dataclass(slots=True, repr=False)
 class Renderer:
-    """Renders the charts of one input, and collects the `notes` about them for the user.
+    """Renders the charts of one input, and collects what the user should know about them."""
 
-    Args:
-        wrapper: the file or folder that is read, as the user named it.
-        chart: the chart that the user gives in place of the wrapper's own, if any.
-        values: the user's values files, which are applied after the wrapper's.
-        tested: the shipper's release. It is None until `render_tested` sets it and `namespace`.
-        namespace: the namespace that the wrapper gives to objects without one.
-        secrets: the values that came from Secrets.
-        added: the files with objects that the user gives with -f, unless a wrapper has taken them.
-        unwrapped: the HelmReleases and Applications that have been replaced by their objects.
-        files: all manifests, once `draft` has been called.
-        warnings: a sentence for each of the user's values files that seems to have no effect.
-    """
-
+    # What the user has given
     source: ShipperInput
     helm: FindProgram
     kubectl: FindProgram
-    wrapper: str
+    wrapper: str  # This is the file or folder that is read, as the user named it.
     repository: Repository
-    chart: str = ""
-    values: list[TextFile] = field(default_factory=list)
-    tested: Release | None = None
-    namespace: str = ""
+    chart: str = ""  # If given, this chart replaces the wrapper's own.
+    values: list[TextFile] = field(default_factory=list)  # These override the wrapper's values.
+    added: list[TextFile] = field(default_factory=list)  # These manifests were given with -f.
+
+    # What has been rendered so far
+    tested: Release | None = None  # `render_tested` sets the shipper's release, and `namespace`.
+    namespace: str = ""  # Objects without a namespace get this one.
+    unwrapped: list[Object] = field(default_factory=list)  # Their objects replace these wrappers.
+    files: list[TextFile] = field(default_factory=list)  # `draft` stores all manifests here.
+    secrets: set[str] = field(default_factory=set)  # These values came from Secrets.
+
+    # Sentences for the user
     notes: list[str] = field(default_factory=list)
-    secrets: set[str] = field(default_factory=set)
-    added: list[TextFile] = field(default_factory=list)
-    unwrapped: list[Object] = field(default_factory=list)
-    files: list[TextFile] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)  # These name values files without effect.
 
     @property
     def has_chart_options(self) -> bool:
@@ -92,6 +64,10 @@ class Renderer:
         command = f"lab shipper test CHART -f {self.wrapper}"
         return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
 
+    def new_release(self, label: str, name: str, namespace: str) -> Release:
+        """Return a release that has no chart and no values yet."""
+        return Release(label, "", name, namespace, advice=self.chart_advice)
+
     def missing_chart(self, label: str, cause: str) -> Refused:
         return Refused(f"find the chart of {label}", cause, self.chart_advice)
 
@@ -101,40 +77,8 @@ class Renderer:
         )
 
     def choose(self, candidates: Sequence[Candidate[T]]) -> Candidate[T]:
-        """Return the shipper's release.
-
-        --release narrows the candidates by their names, or else by their charts. If several are
-        left, the only one with the user's chart wins, or else the only one named like a shipper.
-        """
-        tried = f"use {self.wrapper}"
-        if not candidates:
-            advice = "give the file that installs the shipper"
-            raise Refused(tried, "it installs no release", advice)
-
-        names = list(dict.fromkeys(candidate.name for candidate in candidates))
-        wanted = self.source.release
-        if wanted:
-            by_name = [candidate for candidate in candidates if candidate.name == wanted]
-            by_chart = [candidate for candidate in candidates if candidate.chart_name == wanted]
-            candidates = by_name or by_chart
-        if not candidates:
-            likely = next(filter(shipper_title, names), names[0])
-            cause = f"{self.wrapper} has only {_list_names(names)}"
-            raise UnknownRelease(f"find the release {wanted}", cause, f"--release {likely}")
-
-        shippers = _named_like_shippers(candidates, self.source.program)
-        given_chart = charts.chart_name(self.chart) if self.chart else None
-        of_chart = [candidate for candidate in candidates if candidate.chart_name == given_chart]
-        for group in (candidates, of_chart, shippers):
-            if len(group) == 1:
-                return group[0]
-
-        if wanted or len(names) == 1:
-            cause = f"it has {len(candidates)} releases named {candidates[0].name}"
-            raise Refused(tried, cause, "give a file or a folder that has only one of them")
-        example = (of_chart or shippers or candidates)[0]
-        advice = f"select one, for example: --release {example.name}"
-        raise Refused(tried, f"it has several releases: {_list_names(names)}", advice)
+        """Return the shipper's release, or refuse if the user's options leave that unclear."""
+        return choose_shipper(candidates, self.source, self.wrapper, self.chart)
 
     def with_chosen_chart(self, release: Release) -> Release:
         """Return the release with the chart and the version that the user has given, if any."""
@@ -149,15 +93,7 @@ class Renderer:
         fallback = f"shipper-{dns_label(release.name)}"
         self.namespace = self.source.namespace or release.namespace or fallback
 
-        # Helm applies --set-string and --set-file after --set, whatever their order is. So the
-        # wrapper's setting of a key must go if the user sets that key.
-        user_keys = {assignment.partition("=")[0] for assignment in self.source.set_values}
-        settings = [
-            (option, assignment)
-            for option, assignment in release.settings
-            if assignment.partition("=")[0] not in user_keys
-        ]
-        settings += [("--set", assignment) for assignment in self.source.set_values]
+        settings = _with_user_settings(release.settings, self.source.set_values)
         values = [*release.values, *self.values]
         self.tested = replace(release, namespace=self.namespace, values=values, settings=settings)
 
@@ -219,25 +155,16 @@ class Renderer:
         )
 
 
-def _named_like_shippers(candidates: Sequence[Candidate[T]], program: str) -> list[Candidate[T]]:
-    """Return the releases of programs that the lab parses, or else those of other shippers."""
-    prefers_other = is_other_program(program)
-    formats = [format_named(program)] if program and not prefers_other else FORMATS.values()
-
-    parsed = []
-    unparsed = []
-    for candidate in candidates:
-        names = f"{candidate.name} {candidate.chart_name}"
-        if any(known.program_pattern.search(names) for known in formats):
-            parsed.append(candidate)
-        if other_program_title(names):
-            unparsed.append(candidate)
-    if prefers_other:
-        return unparsed or parsed
-    return parsed or unparsed
-
-
-def _list_names(names: list[str]) -> str:
-    if len(names) > _NAMES_LISTED_MAX:
-        names = [*names[:_NAMES_LISTED_MAX], "others"]
-    return join_with_and(names)
+def _with_user_settings(
+    settings: Sequence[tuple[str, str]], user_assignments: Sequence[str]
+) -> list[tuple[str, str]]:
+    """Add the user's assignments, such as "image.tag=4.0", to a wrapper's options for Helm."""
+    # Helm applies --set-string and --set-file after --set, whatever their order is. So the
+    # wrapper's setting of a key must go if the user sets that key.
+    user_keys = {assignment.partition("=")[0] for assignment in user_assignments}
+    kept = [
+        (option, assignment)
+        for option, assignment in settings
+        if assignment.partition("=")[0] not in user_keys
+    ]
+    return kept + [("--set", assignment) for assignment in user_assignments]

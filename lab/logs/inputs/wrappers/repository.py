@@ -11,6 +11,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import NamedTuple
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
@@ -21,6 +22,13 @@ from lab.logs.inputs.overlay import exists
 
 SEARCHED_FILES_MAX = 20_000
 """Reading this many small files takes a few seconds."""
+
+
+class ObjectInFile(NamedTuple):
+    """Holds a Kubernetes object, and the name by which messages call its file."""
+
+    file: str
+    item: Object
 
 
 @dataclass(slots=True, repr=False)
@@ -43,40 +51,36 @@ class Repository:
         paths = (root / name.lstrip("/") for root in roots if root)
         return next(filter(exists, paths), None)
 
-    def find_object(self, kind: str, name: str, namespace: str) -> tuple[str, Object] | None:
-        """Return the name of an object's file, and the object.
+    def find_object(self, kind: str, name: str, namespace: str) -> ObjectInFile | None:
+        """Find an object among those that the user has given, or else in all YAML files.
 
-        An object that the user has given wins. Otherwise all YAML files are searched, and the
-        nearest one wins, which is the one whose path has the most in common with the wrapper's.
+        Of several files, the one nearest to the wrapper wins. For a wrapper in apps/prod/vector,
+        apps/prod/values.yaml wins over apps/staging/values.yaml.
 
         Raises:
             Refused: several files at the same distance have different objects of this name.
         """
+        for file, item in reversed(self.objects):
+            if _has_name(item, kind, name, namespace):
+                return ObjectInFile(file, item)
 
-        def matches(item: Object) -> bool:
-            metadata = section(item, "metadata")
-            in_namespace = not namespace or metadata.get("namespace") in (None, "", namespace)
-            return item.get("kind") == kind and metadata.get("name") == name and in_namespace
-
-        for label, item in reversed(self.objects):
-            if matches(item):
-                return label, item
-
-        by_nearness: dict[int, list[tuple[str, Object]]] = {}
+        by_shared_folders: dict[int, list[ObjectInFile]] = {}
         for path, item in self._search(kind, name):
-            if matches(item):
-                common = Path(os.path.commonpath([path, self.folder]))
-                by_nearness.setdefault(len(common.parts), []).append((shown_path(path), item))
-        if not by_nearness:
+            if _has_name(item, kind, name, namespace):
+                shared = len(Path(os.path.commonpath([path, self.folder])).parts)
+                found = ObjectInFile(shown_path(path), item)
+                by_shared_folders.setdefault(shared, []).append(found)
+        if not by_shared_folders:
             return None
 
-        nearest = by_nearness[max(by_nearness)]
-        if not all(_is_equivalent(nearest[0][1], item) for _, item in nearest[1:]):
-            labels = [label for label, _ in nearest[:5]]
-            cause = f"it is defined in {join_with_and(labels)}"
-            advice = f"add the right file to the command, for example: -f {labels[0]}"
+        nearest = by_shared_folders[max(by_shared_folders)]
+        first, *others = nearest
+        if not all(_is_equivalent(first.item, other.item) for other in others):
+            files = [found.file for found in nearest[:5]]
+            cause = f"it is defined in {join_with_and(files)}"
+            advice = f"add the right file to the command, for example: -f {first.file}"
             raise Refused(f"choose the {kind} {name}", cause, advice)
-        return nearest[0]
+        return first
 
     def _git_root(self) -> Path | None:
         folders = (self.folder, *self.folder.parents)
@@ -94,6 +98,13 @@ class Repository:
                 file = read_text_file(path, str(path))
                 if name in file.text and re.search(rf"kind\W+{re.escape(kind)}\b", file.text):
                     yield from ((path, item) for item in objects_in(file))
+
+
+def _has_name(item: Object, kind: str, name: str, namespace: str) -> bool:
+    """Compare an object with a reference. A namespace matters only if both have one."""
+    metadata = section(item, "metadata")
+    is_in_namespace = not namespace or metadata.get("namespace") in (None, "", namespace)
+    return item.get("kind") == kind and metadata.get("name") == name and is_in_namespace
 
 
 def _is_equivalent(first: Object, second: Object) -> bool:
