@@ -1,11 +1,7 @@
-"""Lists the stored results in a folder for `lab serve`, and follows the newest run's metrics.
+"""Lists and reads the stored results in a folder, for `lab serve`.
 
 Here a *run* is any kind of stored result. Runs may start, end or be deleted while the site is up,
-so the folder is read again for each request.
-
-A run is *active* if it has just written to its history. The metrics follow the active run that
-wrote last. The pages need more than that: they show a run as *in progress* until it has a report,
-even through a long silence, provided that it still holds the lab's lock.
+so the folder is read again for each request. A run appends its events to a file, its *history*.
 """
 
 import os
@@ -19,11 +15,9 @@ from lab.backends.stored_result import Listing
 from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
-from lab.core.stored import find_stored, subfolders_with_file
+from lab.core.stored import find_stored, open_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE
-from lab.history.tail import HistoryTail
 from lab.report.folder import display_name, read_header
-from lab.report.serve.live_metrics import LiveMetrics
 from lab.results import table
 from lab.shippers.fixes.results import RESULT_FILE
 
@@ -67,28 +61,18 @@ class ListedRun:
 
 
 @dataclass(frozen=True, slots=True)
-class _FollowedRun:
-    name: str
-    tail: HistoryTail
-    metrics: LiveMetrics
-
-
 class RunIndex:
-    """Finds the runs in a folder. All methods except `update_live_metrics` are thread-safe.
+    """Finds the runs in a folder.
 
     Args:
         folder: the folder that has a subfolder for each run.
         clock: tells how old a history is.
-        locked_runs: returns the folders of the runs that hold the lab's lock, by default none.
+        find_locked_runs: returns the folders of the runs whose process holds the lab's lock.
     """
 
-    def __init__(
-        self, folder: Path, clock: Clock, locked_runs: Callable[[], Collection[Path]] = tuple
-    ) -> None:
-        self.clock = clock
-        self._folder = folder
-        self._locked_runs = locked_runs
-        self._followed: _FollowedRun | None = None
+    folder: Path
+    clock: Clock
+    find_locked_runs: Callable[[], Collection[Path]] | None = None
 
     def list_runs(self) -> list[ListedRun]:
         """Return the runs in progress, and then the others, latest first."""
@@ -100,60 +84,52 @@ class RunIndex:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
         return next((folder for folder in self._run_folders() if folder.name == name), None)
 
-    def is_in_progress(self, name: str) -> bool:
-        """Return whether a run has no report yet, and is active or holds the lab's lock."""
-        folder = self._folder / name
+    def require_folder(self, name: str) -> Path:
+        """Return the folder of a run, or raise `Refused` if there is none."""
+        folder = self.folder_of(name)
+        if folder is None:
+            what = f"show the run {name}"
+            raise Refused(what, "there is no such run", "choose one from the list")
+        return folder
+
+    def awaits_report(self, name: str) -> bool:
+        """Return whether a run has no report yet, and its process still seems to be alive."""
+        folder = self.folder / name
         try:
             if (folder / REPORT_FILE).exists():
                 return False
-            return self._is_active(folder) or folder.absolute() in self._locked_runs()
+            # A run can be silent for a long time, but it holds the lock until it ends.
+            return self._is_active(folder) or self._holds_lock(folder)
         except (OSError, ValueError):  # The name comes from a URL, and may not be a valid path.
             return False
 
-    def update_live_metrics(self) -> LiveMetrics | None:
-        """Read the new events of the active run, and return its metrics, if any run is active."""
-        name = self._last_active_run_name()
-        if name is None:
-            self._followed = None
-            return None
-
-        if self._followed is None or self._followed.name != name:
-            tail = HistoryTail(self._folder / name / HISTORY_FILE, skip_damaged=True)
-            self._followed = _FollowedRun(name, tail, LiveMetrics(display_name(name)))
-
-        try:
-            self._followed.metrics.observe(self._followed.tail.read_new_events())
-        except Refused:  # The run was deleted in the meantime.
-            return None
-        return self._followed.metrics
+    def latest_active_folder(self) -> Path | None:
+        """Return the folder of the active run that wrote last, or None if no run is active."""
+        written_at_s = {}
+        for folder in reversed(self._run_folders()):  # In a tie, the newer run comes first.
+            # This skips unreadable runs, and compressed ones, which are complete.
+            with suppress(OSError, LabError):
+                if self._is_active(folder) and read_header(folder):
+                    written_at_s[folder] = _last_write_s(folder)
+        return max(written_at_s, key=lambda folder: written_at_s[folder], default=None)
 
     def _run_folders(self) -> list[Path]:
         main_files = {kind.main_file for kind in table.KINDS}
 
         folders: set[Path] = set()
         for main_file in main_files:
-            folders.update(subfolders_with_file(main_file, self._folder))
+            folders.update(subfolders_with_file(main_file, self.folder))
         return sorted(folders)
 
     def _is_active(self, folder: Path) -> bool:
         age_s = self.clock.utc().timestamp() - _last_write_s(folder)
         return age_s <= ACTIVE_HISTORY_AGE_S_MAX
 
-    def _last_active_run_name(self) -> str | None:
-        active_runs = []
-        for folder in self._run_folders():
-            # This skips unreadable runs, and compressed ones, which are complete.
-            with suppress(OSError, LabError):
-                if self._is_active(folder) and read_header(folder):
-                    active_runs.append((_last_write_s(folder), folder.name))
-        if not active_runs:
-            return None
-
-        _, name = max(active_runs)
-        return name
+    def _holds_lock(self, folder: Path) -> bool:
+        return self.find_locked_runs is not None and folder.absolute() in self.find_locked_runs()
 
     def _describe_run(self, folder: Path) -> ListedRun:
-        in_progress = self.is_in_progress(folder.name)
+        awaits_report = self.awaits_report(folder.name)
         try:
             listing = table.kind_of(folder).listing(folder)
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
@@ -162,7 +138,21 @@ class RunIndex:
             return ListedRun(folder.name, problem=problem)
 
         # A run that has an outcome is over, even if its report is still to come.
-        return ListedRun(folder.name, listing, in_progress and not listing.outcome, files)
+        in_progress = awaits_report and not listing.outcome
+        return ListedRun(folder.name, listing, in_progress, files)
+
+
+def read_run_file(folder: Path, file: str) -> bytes:
+    """Return the content of a run's file. A missing report is rendered instead."""
+    if find_stored(folder / file):
+        with open_stored(folder / file) as stored:
+            return stored.read()
+
+    if file == REPORT_FILE:
+        return table.open_result(folder).page().encode()
+
+    cause = f"the run {display_name(folder.name)} has no such file"
+    raise Refused(f"show {file}", cause, "choose one from the list")
 
 
 def _last_write_s(folder: Path) -> float:

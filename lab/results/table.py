@@ -23,12 +23,6 @@ def kind_of(folder: Path) -> type[StoredResult]:
     return next(kind for kind in KINDS if kind.is_in(folder))
 
 
-def has_live_metrics(folder: Path) -> bool:
-    """Return whether the result's history can be exported as Prometheus metrics."""
-    # The metrics know only an experiment's events. A kind with other events has its own renderer.
-    return kind_of(folder).render_live is None
-
-
 def open_result(folder: Path) -> StoredResult:
     """Read and judge the result in a folder, without writing any file.
 
@@ -53,7 +47,7 @@ def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
         Refused: one of them cannot be read, or their kinds differ.
     """
     if kind_of(first) is not kind_of(second):
-        # At least one of the two is no run, so one of these calls refuses it.
+        # At least one of the two is not a run, and its error says what it is instead.
         require_run(first)
         require_run(second)
     return open_result(first), open_result(second)

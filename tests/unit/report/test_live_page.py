@@ -170,4 +170,4 @@ def test_run_in_progress_is_listed_first_and_a_killed_one_becomes_a_report(tmp_p
         "Links of the chain</h2>"
         in json.loads(site.answer("/runs/a-running/report.html?have=old").body)["page"]
     )
-    assert RunIndex(tmp_path, clock, lambda: [tmp_path / "a-running"]).is_in_progress("a-running")
+    assert RunIndex(tmp_path, clock, lambda: [tmp_path / "a-running"]).awaits_report("a-running")
