@@ -6,7 +6,6 @@ cores, runs Kafka, Consul's servers, Vault and the balancer. In the *flood* of l
 all app nodes reach their caps at once, so the machine must have the cores for all of them.
 """
 
-import contextlib
 import math
 from dataclasses import dataclass
 
@@ -102,13 +101,16 @@ class CpuBudget:
         Raises:
             DoesNotFit: even `lowest` exceeds the budget by more than `EXCESS_SHARE_MAX`.
         """
+        multiple = self._find_multiple(use, asked, lowest)
+        if multiple is None:
+            raise self._refusal(use, lowest)
+        return multiple
+
+    def _find_multiple(self, use: CpuUse, asked: float, lowest: float) -> float | None:
         for multiple in (asked, *_tenths_down(asked, lowest)):
             if self.fits(use, multiple):
                 return multiple
-
-        if self.fits(use, lowest, EXCESS_SHARE_MAX):
-            return lowest
-        raise self._refusal(use, lowest)
+        return lowest if self.fits(use, lowest, EXCESS_SHARE_MAX) else None
 
     def _needed_of_one_core(self, use: CpuUse, multiple: float) -> float:
         return round(self.nodes_per_core * multiple * use.app_cores, _COMPARED_DECIMALS)
@@ -130,10 +132,9 @@ class CpuBudget:
             advice = "use a machine with faster cores, or fewer pods: --set workload.pods=N"
 
         # The lab was not allowed to lower the multiple any further, but the user can.
-        if multiple > CAP_MULTIPLE_LOWEST:
-            with contextlib.suppress(DoesNotFit):
-                fitting_multiple = self.highest_multiple(use, multiple, CAP_MULTIPLE_LOWEST)
-                advice = f"--set shape.cap_multiple={fitting_multiple:g}; or {advice}"
+        fitting_multiple = self._find_multiple(use, multiple, CAP_MULTIPLE_LOWEST)
+        if multiple > CAP_MULTIPLE_LOWEST and fitting_multiple is not None:
+            advice = f"--set shape.cap_multiple={fitting_multiple:g}; or {advice}"
 
         what = (
             f"give {self.app_nodes} app nodes {multiple:g} times "
@@ -156,18 +157,13 @@ def plan_caps(
     core_cores_min: float,
     core_multiple: float = CORE_MULTIPLE,
 ) -> CpuCaps:
-    """Return the caps of an app node and of the core node.
+    """Return the caps of an app node, at `multiple` times its use, and of the core node.
 
-    Args:
-        use: the nodes' steady use.
-        multiple: the multiple of an app node.
-        budget: the cores for the nodes.
-        core_cores_min: the lowest cap of the core node.
-        core_multiple: the multiple of the core node, as far as the budget allows.
+    The core node gets `core_multiple` times its use if the app nodes leave that much of the budget.
+    It never gets less than `core_cores_min`, or than `CORE_MULTIPLE_MIN` times its use.
     """
     app_cap_cores = round(multiple * use.app_cores, 4)
 
-    # The core node gets what the app nodes leave, but never less than its two lower bounds.
     left_cores = budget.cores - budget.app_nodes * app_cap_cores
     affordable_cores = min(left_cores, core_multiple * use.core_cores)
     core_cap_cores = max(core_cores_min, CORE_MULTIPLE_MIN * use.core_cores, affordable_cores)

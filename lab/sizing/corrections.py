@@ -1,11 +1,11 @@
 """Decides which fields of an experiment the lab may adapt to a machine, and changes them.
 
-A *correction* is a new value for one field, such as a larger backlog on a machine that ships lines
-faster. Corrections are computed for the experiment `cascade`, the *reference*. Another experiment
-gets only those that cannot cancel what it tests.
+A *correction* is a new value for one field. For example, a machine that ships log lines faster gets
+a larger `workload.backlog_s`. Corrections are computed for the experiment `cascade`, the
+*reference*. Another experiment gets only those that cannot cancel what it tests.
 
-In a *time-lapse*, Kafka pauses only for `outage_s`, while the pods write the logs of a much longer
-outage, the *backlog*. A *multiple* is a CPU cap divided by the CPU use at rest.
+To save time, Kafka pauses only for `outage_s`, while the pods write the logs of a much longer
+outage, the *backlog*. That is a *time-lapse*. A *multiple* is a CPU cap divided by the use at rest.
 """
 
 import functools
@@ -140,8 +140,7 @@ def may_correct(experiment: Experiment, path: str) -> bool:
     # Corrections are computed for nodes that have a CPU cap and are each pinned to one core. The
     # user can turn all corrections off with `shape.adapt`.
     shape = experiment.shape
-    has_nodes_like_reference = shape.capped and shape.pinned
-    if not has_nodes_like_reference or not shape.adapt:
+    if not (shape.capped and shape.pinned and shape.adapt):
         return False
 
     # The lab leaves alone what the user tests: a value from `--set`, and a time-lapse or a
@@ -149,7 +148,7 @@ def may_correct(experiment: Experiment, path: str) -> bool:
     if path in experiment.user_set:
         return False
     if path in _TIME_LAPSE_FIELDS:
-        user_set_either = not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set)
+        user_set_either = BACKLOG in experiment.user_set or OUTAGE in experiment.user_set
         return not user_set_either and _has_same_time_lapse(experiment, reference_experiment())
     if path.startswith("shape."):
         return read_field(experiment, path) == read_field(reference_experiment(), path)
@@ -180,6 +179,7 @@ def _has_same_time_lapse(experiment: Experiment, other: Experiment) -> bool:
 
 
 def _write_field(fields: dict[str, Any], location: Location, value: float) -> None:
+    """Set `fields["workload"]["pods"]` for the location `("workload", "pods")`."""
     *parent_keys, name = location
     group: Any = fields
     for key in parent_keys:

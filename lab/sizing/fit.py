@@ -29,11 +29,11 @@ APP_GROWTH = 0.6
 CORE_GROWTH = 0.3
 """Twice the pods of `cascade` raise the use of the core node by about this share."""
 
-USUAL_IDLE_LINES_PER_S = 1450.0
-"""With the CPU that the idle core node uses, a sidecar ships this many lines a second on shared
-cores of an Intel Xeon. That machine has a *work speed* of 1."""
-WORK_SPEED_MIN = 1.5
-"""Below this work speed, Consul's cap stays. Calibrations of one machine differ by up to 1/3."""
+REFERENCE_LINES_PER_S = 1450.0
+"""On the reference machine, with shared cores of an Intel Xeon, a sidecar ships this many lines a
+second if it gets as much CPU as the idle core node uses."""
+SPEEDUP_MIN = 1.5
+"""A smaller speedup is ignored, because calibrations of one machine differ by up to a third."""
 CONSUL_LEADER_MULTIPLE = 1.5
 """Consul's idle leader uses this multiple of the servers' mean. The rest of its cap is left for the
 blocking queries."""
@@ -46,17 +46,25 @@ def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
     change that they test.
     """
     use = calibration.use
-    shape = reference_experiment().shape
-    app_cap_cores = shape.cap_multiple * use.app_cores
-    values = flood.values_for_cap(app_cap_cores, use, calibration.line_cpu_s)
+    app_cap_cores = reference_experiment().shape.cap_multiple * use.app_cores
+    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s)
 
-    # The cost of a line also stands for that of a blocking query. So Consul gets less spare CPU on
-    # a machine where busy work is cheap compared with idle use.
-    work_speed = use.core_cores / calibration.line_cpu_s / USUAL_IDLE_LINES_PER_S
-    if work_speed >= WORK_SPEED_MIN:
-        spare_multiple = shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
-        values[CONSUL_MULTIPLE] = round(CONSUL_LEADER_MULTIPLE + spare_multiple / work_speed, 2)
+    # Caps follow the idle use. If real work is cheap compared with that, the same multiple buys
+    # more work than on the reference machine. A log line serves as the sample of real work.
+    lines_per_s = use.core_cores / calibration.line_cpu_s
+    speedup = lines_per_s / REFERENCE_LINES_PER_S
+    if speedup >= SPEEDUP_MIN:
+        values[CONSUL_MULTIPLE] = _consul_multiple(speedup)
     return values
+
+
+def _consul_multiple(speedup: float) -> float:
+    """Shrink the spare part of Consul's cap, so that its blocking queries take the usual time.
+
+    With a speedup of 3, the usual multiple of 1.5 + 1.5 becomes 1.5 + 1.5 / 3 = 2.
+    """
+    spare_multiple = reference_experiment().shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
+    return round(CONSUL_LEADER_MULTIPLE + spare_multiple / speedup, 2)
 
 
 def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) -> dict[str, float]:
@@ -91,7 +99,7 @@ def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) ->
 
     pods = experiment.workload.pods
     while not _caps_fit(experiment, pods, use, host_cores):
-        next_lower_pods = (pods - 1) // nodes * nodes  # Each node gets equally many.
+        next_lower_pods = (pods - 1) // nodes * nodes  # With 5 nodes: 23, 20, 15, 10.
         if next_lower_pods < fewest_pods:
             break
         pods = next_lower_pods
@@ -109,9 +117,8 @@ def _caps_fit(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -
     core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
 
     cap_cores = experiment.shape.cap_multiple * app_cores
-    overfills_one_core = nodes_per_core(nodes, pods, host_cores) * cap_cores > 1
-    if overfills_one_core:
-        return False
+    if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
+        return False  # The nodes that are pinned to the same core need more than that core.
     return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
 
 

@@ -4,7 +4,7 @@ The *backlog* is the logs that pile up while Kafka is paused, given in seconds o
 *flood* lasts from Kafka's return until the sidecars have shipped them. The sidecars need
 `line_cpu_s` for each line, and get the CPU that is left below their node's limit, its *cap*.
 
-Each "values_for" function returns the backlog and a pause that is long enough to write it, for
+A backlog is returned as settings, together with a pause that is long enough to write it, for
 example `{"workload.backlog_s": 900, "outage_s": 60}`.
 """
 
@@ -21,7 +21,7 @@ SYSTEM_LOSS_SHARE = 0.85
 """In a flood, the sidecars get about this share of the CPU that kubelet and runtime use at rest."""
 
 
-def values_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> dict[str, float]:
+def backlog_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> dict[str, float]:
     """Return the backlog that `cascade` ships in `FLOOD_S` under this cap of an app node."""
     backlog_lines = FLOOD_S * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
 
@@ -30,16 +30,16 @@ def values_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> dict[str
     return _values_for_backlog(backlog_lines / written_lines_per_s)
 
 
-def values_for_caps(
+def backlog_for_final_caps(
     requested: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
 ) -> dict[str, float]:
     """Return the backlog for the final caps of a run."""
     # If the user asked for larger or smaller caps, the backlog must not follow and cancel that.
     requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
-    return values_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
+    return backlog_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
 
 
-def values_for_same_flood(
+def backlog_for_same_flood(
     earlier: Corrections, cap_factor: float, slowdown: float
 ) -> dict[str, float]:
     """Return the backlog whose flood lasts as long as that of an earlier run.
@@ -71,10 +71,9 @@ def _shipped_lines_per_s(cap_cores: float, use: CpuUse, line_cpu_s: float) -> fl
 
 
 def _values_for_backlog(backlog_s: float) -> dict[str, float]:
-    """Round a backlog to 10 s, keep it within bounds, and add the pause."""
+    """Round a backlog to 10 s, make it at least two pauses long, and add a pause that fits."""
     usual_pause_s = reference_experiment().outage_s
-    backlog_s_min = 2 * usual_pause_s
-    backlog_s = max(backlog_s_min, round(backlog_s, -1))
+    backlog_s = max(2 * usual_pause_s, round(backlog_s, -1))
     backlog_s = min(BACKLOG_S_MAX, backlog_s)
 
     pause_s = max(usual_pause_s, shortest_pause_s(backlog_s))

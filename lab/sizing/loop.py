@@ -6,13 +6,15 @@ time, so the caps come from a feedback loop under the run's own load:
 
 1. `warm_up` measures the use without caps until it is level.
 2. `await_fit` waits for the use to fall if the caps would not fit the machine.
-3. `run` sets the caps, measures, and sets them again, until the multiple holds for `steady_s`.
+3. `adjust` sets the caps, measures, and sets them again, until the multiple holds for `steady_s`.
    If the use never settles, the caps follow its mean instead.
 """
 
 import math
+from collections import deque
 from collections.abc import Callable, Sequence
-from dataclasses import asdict, dataclass, field, replace
+from contextlib import AbstractContextManager
+from dataclasses import asdict, dataclass, replace
 from typing import Protocol
 
 from lab.core.nodes import CAP_MULTIPLE_LOWEST
@@ -78,9 +80,10 @@ class Reporter(Progress, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class CappedUse:
-    """Holds a set of caps, and the nodes' use under them."""
+    """Holds a set of caps, the multiple that they aim at, and the nodes' use under them."""
 
     caps: CpuCaps
+    target_multiple: float
     use: CpuUse
 
     @property
@@ -88,8 +91,32 @@ class CappedUse:
         """Return the multiple that the app nodes really have."""
         return self.caps.app_cap_cores / self.use.app_cores
 
+    @property
+    def error_share(self) -> float:
+        """Return 0.1 if the multiple is 10 % above or below its target."""
+        return abs(self.multiple / self.target_multiple - 1)
 
-@dataclass(slots=True)
+    def describe_error(self) -> str:
+        return (
+            f"the app nodes' cap is {self.multiple:.2f} times their use "
+            f"instead of {self.target_multiple:g} times"
+        )
+
+    def figures(self) -> SizingFigures:
+        """Return the caps and the use in the form that the history stores."""
+        return SizingFigures(
+            **asdict(self.caps),
+            app_use_cores=round(self.use.app_cores, 4),
+            core_use_cores=round(self.use.core_cores, 4),
+            consul_use_cores=round(self.use.consul_cores, 4),
+            consul_leader_use_cores=round(self.use.consul_leader_cores, 4),
+            asked_multiple=self.target_multiple,
+            achieved_multiple=round(self.multiple, 3),
+            core_throttled_share=round(self.use.core_throttled_share, 3),
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class SizingLoop:
     """Sizes the nodes of one run. The caller keeps the pods and the load running.
 
@@ -108,11 +135,6 @@ class SizingLoop:
     wait: Wait
     record_event: Callable[..., object]
     may_lower_multiple: bool
-    multiple: float = field(init=False)
-    """The multiple that the loop aims at. It is below the experiment's if that does not fit."""
-
-    def __post_init__(self) -> None:
-        self.multiple = self.experiment.shape.cap_multiple
 
     def warm_up(self) -> CpuUse:
         """Measure the use without caps until it is level, and return the last window.
@@ -130,8 +152,6 @@ class SizingLoop:
     def await_fit(self, use: CpuUse) -> CpuUse:
         """Wait up to `FIT_WAIT_S` until the caps fit the machine, and return the latest use.
 
-        If they still do not fit, this lowers `multiple`.
-
         Raises:
             DoesNotFit: the machine has too few cores, even for the lowest multiple.
         """
@@ -148,86 +168,64 @@ class SizingLoop:
                     use = mean_use(windows[-2:])
                     step.set_detail(_describe_use(use))
 
-        self._choose_multiple(use)
+        self._highest_multiple(use)  # This refuses the run if no allowed multiple fits.
         return use
 
-    def run(self, warm_up_use: CpuUse, fixed_caps: CpuCaps | None) -> CappedUse:
+    def adjust(self, warm_up_use: CpuUse) -> CappedUse:
         """Set and adjust the caps. Return the final ones, and the use during the last `steady_s`.
-
-        At least the last window was measured under the final caps. With `fixed_caps`, which come
-        from another run, nothing is adjusted, and the use is only measured.
 
         Raises:
             DoesNotFit: the machine has too few cores.
             SizingMissed: the multiple was not reached in time.
             Aborted: a node does not have the limits that were set.
         """
-        longest_s = ADJUST_TIMEOUT_S + self.experiment.steady_s
-        with self.console.step("Sizing the nodes", longest_s) as step:
-            if fixed_caps:
-                self._set_caps(fixed_caps, warm_up_use)
-                return CappedUse(fixed_caps, mean_use(self._measure_steady_phase()))
+        with self._sizing_step() as step:
             final = self._converge(step, warm_up_use)
 
-        if self._multiple_error(final) > MULTIPLE_TOLERANCE:
-            problem = self._describe_multiple(final)
+        if final.error_share > MULTIPLE_TOLERANCE:
+            problem = final.describe_error()
             self.console.text(f"warning: the nodes' use keeps swinging, and {problem}")
         return final
 
-    def figures(self, capped: CappedUse) -> SizingFigures:
-        """Return the caps and the use in the form that the history stores."""
-        use = capped.use
-        return SizingFigures(
-            **asdict(capped.caps),
-            app_use_cores=round(use.app_cores, 4),
-            core_use_cores=round(use.core_cores, 4),
-            consul_use_cores=round(use.consul_cores, 4),
-            consul_leader_use_cores=round(use.consul_leader_cores, 4),
-            asked_multiple=self.multiple,
-            achieved_multiple=round(capped.multiple, 3),
-            core_throttled_share=round(use.core_throttled_share, 3),
-        )
+    def adopt(self, caps: CpuCaps, warm_up_use: CpuUse) -> CappedUse:
+        """Set the caps of another run without adjusting them, and measure the use under them."""
+        with self._sizing_step():
+            plan = CappedUse(caps, self.experiment.shape.cap_multiple, warm_up_use)
+            self._apply(plan)
+            return replace(plan, use=mean_use(self._measure_steady_phase()))
+
+    def _sizing_step(self) -> AbstractContextManager[ProgressStep]:
+        return self.console.step("Sizing the nodes", ADJUST_TIMEOUT_S + self.experiment.steady_s)
 
     def _converge(self, step: ProgressStep, warm_up_use: CpuUse) -> CappedUse:
-        """Adjust the caps until they have had their multiple for `steady_s`.
-
-        Each round measures one window, and judges the caps by the mean of the recent windows.
-        """
-        recent_max = max(2, self._steady_windows)
-        deadline_s = self.cluster.clock.now_s() + ADJUST_TIMEOUT_S
-        all_windows: list[CpuUse] = []  # These serve only if the use never settles.
-        recent: list[CappedUse] = []
-        caps = self._resize(warm_up_use)
+        """Measure window after window, until the caps have had their multiple for `steady_s`."""
+        clock = self.cluster.clock
+        deadline_s = clock.now_s() + ADJUST_TIMEOUT_S
+        all_windows: list[CpuUse] = []
+        recent = _RecentWindows(capacity=max(2, self._steady_windows))
+        plan = self._resize(warm_up_use)
 
         while True:
             window = self._measure()
             all_windows.append(window)
-            recent.append(CappedUse(caps, window))
-            recent = recent[-recent_max:]
+            recent.add(replace(plan, use=window))
 
-            windows = [entry.use for entry in recent]
-            current = CappedUse(caps, mean_use(windows))
-            step.set_detail(
-                f"the cap of {caps.app_cap_cores:.3f} cores is {current.multiple:.2f} times the use"
-            )
+            current = replace(plan, use=mean_use(recent.uses))
+            cap = f"{plan.caps.app_cap_cores:.3f} cores"
+            step.set_detail(f"the cap of {cap} is {current.multiple:.2f} times the use")
 
-            problem = self._describe_miss(current)
-            is_steady = is_level(windows[0], windows[-1])
-            if not problem and is_steady and len(windows) >= self._steady_windows:
+            if problem := self._describe_miss(current):
+                if clock.now_s() > deadline_s:
+                    return self._follow_mean(all_windows, problem)
+                if len(recent.uses) >= 2:  # A single window never changes the caps.
+                    plan = self._resize(mean_use(recent.uses_in_next_round))
+                    recent.drop_outdated(plan.caps)
+            elif not is_level(recent.uses[0], recent.uses[-1]):
+                # The caps are right, so the use gets one more `steady_s` to level out.
+                if clock.now_s() - deadline_s > self.experiment.steady_s:
+                    return self._follow_mean(all_windows, "the use keeps changing")
+            elif len(recent.uses) >= self._steady_windows:
                 return current
-
-            # Caps that are right at the deadline get one more `steady_s` for the use to level out.
-            overtime_s = self.cluster.clock.now_s() - deadline_s
-            if problem and overtime_s > 0:
-                return self._follow_mean(all_windows, problem)
-            if not is_steady and overtime_s > self.experiment.steady_s:
-                return self._follow_mean(all_windows, "the use keeps changing")
-
-            if problem and len(windows) >= 2:  # A single window never changes the caps.
-                # Plan for the windows that will still be among the recent ones in the next round.
-                remaining_windows = windows[-(recent_max - 1) :]
-                caps = self._resize(mean_use(remaining_windows))
-                recent = _since_last_large_change(recent, caps)
 
     def _follow_mean(self, all_windows: Sequence[CpuUse], problem: str) -> CappedUse:
         """Set the caps for the mean of an unsettled use, and wait until the use is near that mean.
@@ -240,18 +238,18 @@ class SizingLoop:
         if swing_share > SWING_SHARE_MAX:
             raise _sizing_missed(problem, all_windows)
 
-        caps = self._resize(mean)
+        plan = self._resize(mean)
         windows = self._measure_steady_phase()
-        current = CappedUse(caps, mean_use(windows))
+        current = replace(plan, use=mean_use(windows))
 
         clock = self.cluster.clock
         deadline_s = clock.now_s() + SWING_WAIT_S
-        while self._multiple_error(current) > MULTIPLE_TOLERANCE and clock.now_s() < deadline_s:
+        while current.error_share > MULTIPLE_TOLERANCE and clock.now_s() < deadline_s:
             windows = [*windows[1:], self._measure()]
-            current = CappedUse(caps, mean_use(windows))
+            current = replace(plan, use=mean_use(windows))
 
-        if self._multiple_error(current) > SWINGING_MULTIPLE_TOLERANCE:
-            raise _sizing_missed(self._describe_multiple(current), [*all_windows, *windows])
+        if current.error_share > SWINGING_MULTIPLE_TOLERANCE:
+            raise _sizing_missed(current.describe_error(), [*all_windows, *windows])
         return current
 
     @property
@@ -269,20 +267,10 @@ class SizingLoop:
     def _measure_steady_phase(self) -> list[CpuUse]:
         return [self._measure() for _ in range(self._steady_windows)]
 
-    def _multiple_error(self, capped: CappedUse) -> float:
-        """Return the share by which the app nodes' multiple is off."""
-        return abs(capped.multiple / self.multiple - 1)
-
-    def _describe_multiple(self, capped: CappedUse) -> str:
-        return (
-            f"the app nodes' cap is {capped.multiple:.2f} times their use "
-            f"instead of {self.multiple:g} times"
-        )
-
     def _describe_miss(self, capped: CappedUse) -> str | None:
         """Return why the caps must be set again, or None if they are within the tolerances."""
-        if self._multiple_error(capped) > MULTIPLE_TOLERANCE:
-            return self._describe_multiple(capped)
+        if capped.error_share > MULTIPLE_TOLERANCE:
+            return capped.describe_error()
 
         consul_multiple = self.experiment.shape.consul_cap_multiple
         actual_cores = capped.caps.consul_cap_cores
@@ -296,52 +284,65 @@ class SizingLoop:
 
     @property
     def _budget(self) -> CpuBudget:
-        host_cores = self.cluster.cores
         app_nodes = len(self.cluster.app_nodes)
+        cores = cores_for_caps(self.experiment, self.cluster.cores)
+        if not self.experiment.shape.pinned:
+            return CpuBudget(cores, app_nodes)
+        pods = self.experiment.workload.pods
+        return CpuBudget(cores, app_nodes, nodes_per_core(app_nodes, pods, self.cluster.cores))
 
-        sharing_nodes = 0
-        if self.experiment.shape.pinned:
-            sharing_nodes = nodes_per_core(app_nodes, self.experiment.workload.pods, host_cores)
-        return CpuBudget(cores_for_caps(self.experiment, host_cores), app_nodes, sharing_nodes)
-
-    def _choose_multiple(self, use: CpuUse) -> None:
-        """Set `multiple` to the highest one that is allowed and fits the machine at this use."""
+    def _highest_multiple(self, use: CpuUse) -> float:
+        """Return the highest allowed multiple that fits the machine, or raise `DoesNotFit`."""
         asked = self.experiment.shape.cap_multiple
         lowest = asked
         if self.may_lower_multiple and may_correct(self.experiment, CAP_MULTIPLE):
             lowest = min(asked, CAP_MULTIPLE_LOWEST)
-        self.multiple = self._budget.highest_multiple(use, asked, lowest)
+        return self._budget.highest_multiple(use, asked, lowest)
 
-    def _resize(self, use: CpuUse) -> CpuCaps:
-        """Plan all caps for this use, set them, and return them."""
-        self._choose_multiple(use)
-
+    def _resize(self, use: CpuUse) -> CappedUse:
+        """Plan all caps for this use, set them, and return the plan."""
         shape = self.experiment.shape
+        multiple = self._highest_multiple(use)
         core_multiple = CORE_MULTIPLE_GENEROUS if shape.consul_cap_multiple else CORE_MULTIPLE
-        caps = plan_caps(use, self.multiple, self._budget, shape.core_cap_cores, core_multiple)
+        caps = plan_caps(use, multiple, self._budget, shape.core_cap_cores, core_multiple)
         consul_cap_cores = plan_consul_cap(use, shape.consul_cap_multiple, caps.core_cap_cores)
-        caps = replace(caps, consul_cap_cores=consul_cap_cores)
 
-        self._set_caps(caps, use)
-        return caps
+        plan = CappedUse(replace(caps, consul_cap_cores=consul_cap_cores), multiple, use)
+        self._apply(plan)
+        return plan
 
-    def _set_caps(self, caps: CpuCaps, use: CpuUse) -> None:
+    def _apply(self, plan: CappedUse) -> None:
         """Set the caps, and record them with the use that led to them."""
-        apply_caps(self.cluster, caps, self.experiment.shape)
-        figures = self.figures(CappedUse(caps, use))
-        self.record_event(**figures.model_dump(exclude_unset=True))
+        apply_caps(self.cluster, plan.caps, self.experiment.shape)
+        self.record_event(**plan.figures().model_dump(exclude_unset=True))
 
 
-def _since_last_large_change(windows: list[CappedUse], caps: CpuCaps) -> list[CappedUse]:
-    """Return the windows after the last one whose cap differs too much from these caps."""
-    kept: list[CappedUse] = []
-    for window in windows:
-        change_share = abs(window.caps.app_cap_cores / caps.app_cap_cores - 1)
-        if change_share > CAP_CHANGE_MAX:
-            kept.clear()
-        else:
-            kept.append(window)
-    return kept
+class _RecentWindows:
+    """Holds the latest windows, by whose mean the current caps are judged."""
+
+    def __init__(self, capacity: int) -> None:
+        self._windows: deque[CappedUse] = deque(maxlen=capacity)
+
+    def add(self, window: CappedUse) -> None:
+        self._windows.append(window)
+
+    @property
+    def uses(self) -> list[CpuUse]:
+        return [window.use for window in self._windows]
+
+    @property
+    def uses_in_next_round(self) -> list[CpuUse]:
+        """Return the uses without the one that the next `add` pushes out."""
+        return self.uses[1:] if len(self._windows) == self._windows.maxlen else self.uses
+
+    def drop_outdated(self, caps: CpuCaps) -> None:
+        """Drop the oldest windows until all the others were measured under caps like these."""
+        while not all(_are_similar(window.caps, caps) for window in self._windows):
+            self._windows.popleft()
+
+
+def _are_similar(old: CpuCaps, new: CpuCaps) -> bool:
+    return abs(old.app_cap_cores / new.app_cap_cores - 1) <= CAP_CHANGE_MAX
 
 
 def _describe_use(use: CpuUse) -> str:

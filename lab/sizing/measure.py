@@ -8,6 +8,7 @@ until the use is *level*, which means that two windows agree.
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, fields
 from statistics import fmean
+from typing import NamedTuple
 
 from lab.core.nodes import CpuCounters
 from lab.core.progress import Progress
@@ -48,18 +49,14 @@ class CpuUse:
     consul_leader_cores: float = 0.0
 
 
-@dataclass(frozen=True, slots=True)
-class _Reading:
+class _Reading(NamedTuple):
     """Holds a node's counters. Nodes are read one after another, so each has its own time."""
 
     counters: CpuCounters
     at_s: float
 
 
-@dataclass(frozen=True, slots=True)
-class _NodeUse:
-    """Holds the figures of `CpuUse` for a single node."""
-
+class _NodeUse(NamedTuple):
     cores: float
     system_cores: float
     throttled_share: float
@@ -69,35 +66,34 @@ def measure_window(
     cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()
 ) -> CpuUse:
     """Measure the nodes, and the Consul servers with these cgroups, for `WINDOW_S`."""
-    servers_before_s = _read_servers_used_s(cluster, consul_cgroups)
+    consul_before_s = _read_consul_cpu_s(cluster, consul_cgroups)
     begin_s = cluster.clock.now_s()
     nodes_before = _read_nodes(cluster)
 
     wait(WINDOW_S)
 
     nodes_after = _read_nodes(cluster)
-    servers_after_s = _read_servers_used_s(cluster, consul_cgroups)
+    consul_after_s = _read_consul_cpu_s(cluster, consul_cgroups)
     duration_s = cluster.clock.now_s() - begin_s
 
     uses = {node: _use_between(nodes_before[node], nodes_after[node]) for node in nodes_after}
     core = uses.pop(cluster.core)
     apps = uses.values()
-    servers_cores = [
-        (after_s - before_s) / duration_s
-        for before_s, after_s in zip(servers_before_s, servers_after_s, strict=True)
+    consul_cores = [
+        (consul_after_s[cgroup] - consul_before_s[cgroup]) / duration_s for cgroup in consul_cgroups
     ]
     return CpuUse(
         app_cores=fmean(app.cores for app in apps),
         system_cores=fmean(app.system_cores for app in apps),
         core_cores=core.cores,
         core_throttled_share=core.throttled_share,
-        consul_cores=fmean(servers_cores) if servers_cores else 0.0,
-        consul_leader_cores=max(servers_cores, default=0.0),
+        consul_cores=fmean(consul_cores) if consul_cores else 0.0,
+        consul_leader_cores=max(consul_cores, default=0.0),
     )
 
 
-def _read_servers_used_s(cluster: PlatformCluster, cgroups: Collection[str]) -> list[float]:
-    return [cluster.nodes.cgroup_cpu(cluster.core, cgroup).used_s for cgroup in cgroups]
+def _read_consul_cpu_s(cluster: PlatformCluster, cgroups: Collection[str]) -> dict[str, float]:
+    return {cgroup: cluster.nodes.cgroup_cpu(cluster.core, cgroup).used_s for cgroup in cgroups}
 
 
 def _read_nodes(cluster: PlatformCluster) -> dict[str, _Reading]:
@@ -135,20 +131,19 @@ def is_level(first: CpuUse, last: CpuUse) -> bool:
 
 
 def await_idle(cluster: PlatformCluster, progress: Progress) -> None:
-    """Wait until the pods' start no longer raises the use. Runs with CPU caps use `SizingLoop`.
+    """Wait until the app nodes' use has stopped falling after the start of the pods.
 
     Raises:
         Aborted: the app nodes' use is still falling after `SETTLE_TIMEOUT_S`.
     """
-    cores = measure_window(cluster, cluster.clock.sleep).app_cores
+    windows = [measure_window(cluster, cluster.clock.sleep)]
 
     def measure_next_window() -> str | None:
         """Block for one more window. Return why the wait goes on, or None to end it."""
-        nonlocal cores
-        previous_cores = cores
-        cores = measure_window(cluster, cluster.clock.sleep).app_cores
-        if cores < (1 - LEVEL_SHARE) * previous_cores:
-            return f"a node uses {cores:.3f} cores, and this is still falling"
+        windows.append(measure_window(cluster, cluster.clock.sleep))
+        previous, latest = windows[-2:]
+        if latest.app_cores < (1 - LEVEL_SHARE) * previous.app_cores:
+            return f"a node uses {latest.app_cores:.3f} cores, and this is still falling"
         return None
 
     goal = "the nodes' CPU use to settle"

@@ -4,11 +4,11 @@ A node's *cap* is its CPU limit, a *multiple* of its use at rest. The *calibrati
 time for shipping one log line. From both follow *corrections* to the experiment, above all the
 *backlog* of logs, which is chosen so that shipping it (the *flood*) takes equally long everywhere.
 
-`NodeSizing.settle` has the steps in order. A run that is compared with an earlier one starts from
-that run's record, and keeps either its caps or only their multiple (docs/developing/sizing.md).
+`NodeSizing.settle` has the steps in order, and docs/developing/sizing.md explains them.
 """
 
 from collections.abc import Callable, Mapping
+from dataclasses import replace
 from statistics import median
 
 from lab.checkers.speed import describe_change
@@ -35,8 +35,9 @@ class NodeSizing:
     Args:
         cluster: the nodes.
         requested: the experiment without its corrections.
-        start: the record of the run that this one is compared with, or else a record with only
-            the values from the calibration.
+        inherited: what is known in advance. With `caps`, the run adopts those of an earlier run.
+            With only `sizing`, it keeps that run's multiple and the length of its flood. With
+            neither, it is sized on its own.
         machine: identifies the machine of a calibration.
         console: shows the steps and the corrections.
         require_disk: raises if the backlog of an experiment does not fit the nodes' disk.
@@ -52,21 +53,21 @@ class NodeSizing:
         self,
         cluster: ManagedCluster,
         requested: Experiment,
-        start: SizingRecord,
+        inherited: SizingRecord,
         machine: str,
         console: Reporter,
         require_disk: Callable[[Experiment], None],
     ) -> None:
         self._cluster = cluster
         self._requested = requested
-        self._start = start
+        self._inherited = inherited
         self._machine = machine
         self._console = console
         self._require_disk = require_disk
 
-        self._corrections = Corrections(start.calibrated_values)
+        self._corrections = Corrections(inherited.calibrated_values)
         self._are_caps_lifted = False
-        self._follows_other_run = bool(start.caps or start.sizing)
+        self._follows_other_run = bool(inherited.caps or inherited.sizing)
 
         self.uses_calibration = False
         if not self._follows_other_run:
@@ -86,7 +87,7 @@ class NodeSizing:
             LabError: the requested caps cannot be reached, or the backlog does not fit the disk.
         """
         steady_from = SidecarTotals.read(self._cluster)
-        fixed_caps = self._start.caps
+        fixed_caps = self._inherited.caps
         loop = SizingLoop(
             self._cluster,
             self.experiment,
@@ -107,18 +108,19 @@ class NodeSizing:
         # calibration saturates would starve the kubelets, and its nodes would be lost.
         self._cluster.set_cpu_weights(self.experiment.shape.pods_weight)
 
-        loop.experiment = self.experiment  # The calibration may have changed Consul's multiple.
-        final = loop.run(use, fixed_caps)
-        if loop.multiple != self.experiment.shape.cap_multiple:
-            self._correct({CAP_MULTIPLE: loop.multiple})
+        loop = replace(loop, experiment=self.experiment)  # It may have new corrections.
+        final = loop.adopt(fixed_caps, use) if fixed_caps else loop.adjust(use)
+        if final.target_multiple != self.experiment.shape.cap_multiple:
+            self._correct({CAP_MULTIPLE: final.target_multiple})
 
-        flood_figures = self._plan_flood(final)
+        figures = final.figures().model_copy(update={"fixed": fixed_caps is not None})
+        figures = self._adapt_backlog(final, figures)
         self._require_disk(self.experiment)
 
-        added_figures = {"fixed": fixed_caps is not None, **flood_figures}
-        figures = loop.figures(final).model_copy(update=added_figures)
         self.record = self._make_record(final.caps, figures)
-        self._announce()
+        self._print_corrections()
+        if fixed_caps:
+            self._warn_of_changed_speed()
         return self.experiment
 
     def verify(self) -> None:
@@ -190,29 +192,31 @@ class NodeSizing:
         save_calibration(self.calibration)
         return self.calibration
 
-    def _plan_flood(self, final: CappedUse) -> dict[str, float | None]:
-        """Correct the backlog for the final caps. Return the plan as fields of `SizingFigures`."""
+    def _adapt_backlog(self, final: CappedUse, figures: SizingFigures) -> SizingFigures:
+        """Correct the backlog for the final caps, and return `figures` with the planned flood."""
         caps = final.caps
         if self.uses_calibration and self.calibration:
             line_cpu_s = self.calibration.line_cpu_s
-            self._correct(flood.values_for_caps(self._requested, caps, final.use, line_cpu_s))
+            self._correct(
+                flood.backlog_for_final_caps(self._requested, caps, final.use, line_cpu_s)
+            )
             flood_s = flood.planned_length_s(self.experiment, caps, final.use, line_cpu_s)
-            return {"line_cpu_s": line_cpu_s, "planned_flood_s": flood_s}
+            return figures.model_copy(update={"line_cpu_s": line_cpu_s, "planned_flood_s": flood_s})
 
         # Any other single run, and a run with the caps of an earlier one, keeps its backlog.
-        earlier = self._start.sizing
-        if earlier is None or self._start.caps is not None:
-            return {}
+        earlier = self._inherited.sizing
+        if earlier is None or self._inherited.caps is not None:
+            return figures
 
         # This run has caps of its own, but must get the same flood as the earlier run.
         cap_factor = caps.app_cap_cores / earlier.app_cap_cores
-        self._correct(flood.values_for_same_flood(self._corrections, cap_factor, self._slowdown()))
-        return {"planned_flood_s": earlier.planned_flood_s}
+        self._correct(flood.backlog_for_same_flood(self._corrections, cap_factor, self._slowdown()))
+        return figures.model_copy(update={"planned_flood_s": earlier.planned_flood_s})
 
     def _slowdown(self) -> float:
         """Return how many times as slow the machine is as in the earlier run, or 1 if unknown."""
         recent_ms = list(self.speed_probe.recent_ms)
-        earlier_ms = self._start.caps_host_work_ms
+        earlier_ms = self._inherited.caps_host_work_ms
         if not recent_ms or not earlier_ms:
             return 1.0
         return median(recent_ms) / earlier_ms
@@ -222,7 +226,7 @@ class NodeSizing:
         node_limits = verify_caps(self._cluster, caps, self.experiment.shape)
 
         # The earlier run's speeds are recorded only if its caps are in use.
-        speeds = self._start if self._start.caps else SizingRecord()
+        speeds = self._inherited if self._inherited.caps else SizingRecord()
         return SizingRecord(
             caps=caps,
             sizing=figures,
@@ -233,12 +237,11 @@ class NodeSizing:
             correction_reasons=list(self._corrections.describe(self._requested)),
             caps_host_work_ms=speeds.caps_host_work_ms,
             caps_flood_host_work_ms=speeds.caps_flood_host_work_ms,
-            control_flood_slowdown=self._start.control_flood_slowdown,
-            is_compared=self._start.is_compared,
+            control_flood_slowdown=self._inherited.control_flood_slowdown,
+            is_compared=self._inherited.is_compared,
         )
 
-    def _announce(self) -> None:
-        """Print the corrections, and warn if an earlier run's caps no longer suit the machine."""
+    def _print_corrections(self) -> None:
         for reason in self._corrections.describe(self._requested):
             self._console.text(f"Adapted to this machine: {reason}.")
 
@@ -248,8 +251,8 @@ class NodeSizing:
                 f"warning: {path} stays as you set it; the lab would change it to {value:g} here"
             )
 
-        if not self._start.caps:
-            return
+    def _warn_of_changed_speed(self) -> None:
+        """Warn if the caps that were taken from an earlier run no longer suit the machine."""
         change = describe_change(reference_ms=1.0, work_ms=self._slowdown())  # Only a ratio counts.
         if change:
             self._console.text(
