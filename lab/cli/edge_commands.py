@@ -34,8 +34,10 @@ from lab.core.files import write_atomically
 from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, exports, search
+from lab.studies.edge.edges import LimitEdge, edges_of
+from lab.studies.edge.on_containers import ContainerSearch, describe_duration
 from lab.studies.edge.page import render_edge_page
-from lab.studies.edge.result import SearchResult, Trial
+from lab.studies.edge.result import Grade, SearchResult, Trial
 from lab.studies.edge.shipper import SHIPPER_SEARCH_RANGE, shipper_settings
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
@@ -183,7 +185,7 @@ def _run_search(
     if not runner:
         return search.search_in_simulator(spec, study, study.folder, console, publish)
     with runner:
-        return search.search_on_containers(spec, study, runner, console, publish)
+        return ContainerSearch(spec, study, runner, console, publish).run()
 
 
 def _default_folder(
@@ -215,7 +217,7 @@ def _print_plan(
     span = f"from {spec.axis.harmless:g} to {spec.axis.harmful:g}"
     console.text(f"This would {verb} a search of {spec.field} {span} in {study.folder}.")
     if runner:
-        console.text(f"{search.describe_duration(spec)} The plan for the harmful end of the range:")
+        console.text(f"{describe_duration(spec)} The plan for the harmful end of the range:")
         runner.print_plan(spec.experiments_at(spec.axis.harmful), spec.runs_max)
 
 
@@ -261,11 +263,11 @@ def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tu
 
 def _most_telling_run(result: SearchResult) -> tuple[Trial, str]:
     """Return the mildest harmful run, or else the last run, and words that name it."""
-    for view in result.views:
-        harm = "broke a limit" if view.by_limits else "lost nodes"
-        for run in view.runs:
-            if run.value == view.first_harm and view.is_harmful(run):
-                return run, f"the mildest run that {harm}"
+    for edge in edges_of(result):
+        failed = "broke a limit" if isinstance(edge, LimitEdge) else "lost nodes"
+        for run in result.runs:
+            if run.value == edge.first_bad and edge.grade(run) is Grade.BAD:
+                return run, f"the mildest run that {failed}"
     return result.runs[-1], "the last run"
 
 

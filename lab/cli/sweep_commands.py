@@ -238,14 +238,14 @@ def _run_sweep(
     """Execute the missing runs, and exit with an error code if some of them stay unknown."""
     # These imports are local, because each world needs packages that the other must not depend on.
     if runner:
-        from lab.studies.sweep import on_containers  # noqa: PLC0415
+        from lab.studies.sweep.on_containers import ContainerSweep  # noqa: PLC0415
 
         with runner:
-            unknown = on_containers.run_sweep(study, runner, rounds, console, stop_early=stop_early)
+            unknown = ContainerSweep(study, runner, rounds, console).run(stop_early=stop_early)
     else:
-        from lab.studies.sweep import in_simulator  # noqa: PLC0415
+        from lab.studies.sweep.in_simulator import SimulatedSweep  # noqa: PLC0415
 
-        unknown = in_simulator.run_sweep(study, rounds, console, scheduler, stop_early=stop_early)
+        unknown = SimulatedSweep(study, rounds, console, scheduler).run(stop_early=stop_early)
 
     if unknown:
         console.text(

@@ -1,6 +1,6 @@
-"""Keeps every attempt of a run on containers, so that a study's tables can show all of them.
+"""Keeps and reads every attempt of a run on containers, so that tables can show all of them.
 
-A study repeats a run that failed or whose verdict is unknown, and each execution is an *attempt*.
+A sweep or search repeats a run that failed or has no clear result. Each execution is an *attempt*.
 The latest attempt has the run's folder, such as `01-rsyslog`. Earlier ones are renamed:
 `unknown-1-01-rsyslog` if the attempt was completed, and `broken-2-01-rsyslog` if it was not.
 """
@@ -13,9 +13,28 @@ from lab.checkers.verdict import Verdict
 from lab.history.history import HISTORY_FILE
 from lab.history.sizing import read_sizing
 from lab.report.sweep.attempts import Attempt, RunSizing
-from lab.studies.study import completed_verdict, stored_verdict
 
 EARLIER_ATTEMPT = re.compile(r"(?:unknown|broken)-(?P<number>\d+)-(?P<run>.+)")
+
+
+def stored_verdict(folder: Path) -> Verdict | None:
+    """Return the verdict in a run's folder, or None if it is missing or damaged."""
+    try:
+        return Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
+    except (FileNotFoundError, NotADirectoryError, ValueError):
+        return None
+
+
+def completed_verdict(folder: Path) -> Verdict | None:
+    """Return the verdict in a run's folder, but only if the run reached its end."""
+    verdict = stored_verdict(folder)
+    return verdict if verdict and verdict.status == "completed" else None
+
+
+def has_conclusive_run(folder: Path) -> bool:
+    """Return whether a run's folder has a completed run whose verdict is not unknown."""
+    verdict = completed_verdict(folder)
+    return verdict is not None and verdict.verdict != "unknown"
 
 
 def rename_earlier_attempt(folder: Path) -> None:

@@ -17,7 +17,8 @@ YAML_EVENT_ATTRIBUTES = ("anchor", "tag", "implicit", "value")
 def read_without_comments(file: Path) -> bytes:
     """Return a file's content without comments, docstrings and layout.
 
-    Invalid files and files of other formats are returned as they are.
+    For example, `x = 1  # one` and `x=1` give the same bytes in a Python file. Invalid files and
+    files of other formats are returned as they are.
     """
     return _without_comments(file.read_bytes(), file.suffix)
 

@@ -1,8 +1,8 @@
 """Executes the runs of a study on kind (the lab's own cluster) or on an existing cluster.
 
-The sweep or the edge search decides which run comes next. `ContainerRunner` makes sure that all
-runs get the same files and images. It also lets a run *follow* an earlier one: the nodes' CPU caps
-are then derived from that run, and not *sized* again from the nodes' use (see `shared_caps.py`).
+The study, a sweep or an edge search, decides which run comes next. `ContainerRunner` ensures that
+all runs get the same files and images. A run normally *sizes* its nodes, that is, it derives
+their CPU limits (*caps*) from their measured use. It can also copy the sizing of an earlier run.
 """
 
 from collections.abc import Sequence
@@ -28,11 +28,16 @@ from lab.platform import components
 from lab.platform.overlays import Overlay
 from lab.sizing.caps import SizingMissed
 from lab.sizing.corrections import STEADY_PHASE_ONLY
-from lab.studies.attempts import read_attempts, rename_earlier_attempt
+from lab.studies.attempts import (
+    completed_verdict,
+    has_conclusive_run,
+    read_attempts,
+    rename_earlier_attempt,
+)
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.inputs import deployment_digests
-from lab.studies.shared_caps import FOLLOW_NO_RUN, RunsToFollow, record_to_follow
-from lab.studies.study import Study, completed_verdict, has_conclusive_run
+from lab.studies.shared_caps import record_to_follow
+from lab.studies.study import Study
 from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, Variant, field_of, location_of
 
 SIZING_FOLDER = "sizing"
@@ -102,7 +107,7 @@ class ContainerRunner:
         self,
         planned: PlannedRun,
         experiment: Experiment,
-        caps_of: RunsToFollow,
+        references: Sequence[Path] | None,
         *,
         keep_caps: bool = True,
     ) -> Verdict:
@@ -111,17 +116,17 @@ class ContainerRunner:
         Args:
             planned: names the run and its folder.
             experiment: what to run.
-            caps_of: the run follows the first of these runs that is conclusive, or else the
-                run in `SIZING_FOLDER`. An existing cluster has no caps, so it ignores this.
-            keep_caps: if False, the run takes only the ratio of cap to use and the length of the
-                log flood from the run that it follows, and not the caps themselves.
+            references: the runs to copy the sizing from, or None if the run sizes its own nodes.
+                The first conclusive one is used. If there is none, an extra run sizes the nodes.
+                An existing cluster has no caps, so it ignores this argument.
+            keep_caps: whether to copy the caps themselves, or only their ratio to the use.
 
         Raises:
             LabError: an input has changed, or the run was refused, aborted or not healed.
         """
         sizing = None
-        if caps_of is not FOLLOW_NO_RUN and not self._target:
-            conclusive_runs = filter(has_conclusive_run, caps_of)
+        if references is not None and not self._target:
+            conclusive_runs = filter(has_conclusive_run, references)
             sizing = record_to_follow(conclusive_runs, experiment, keep_caps=keep_caps)
             if sizing is None:
                 sizing_run = self._ensure_sizing_run()
@@ -149,14 +154,11 @@ class ContainerRunner:
         self, experiment: Experiment, planned: PlannedRun, folder: Path, sizing: SizingRecord | None
     ) -> Verdict:
         """Execute a run, with up to `RUN_ATTEMPTS_MAX` attempts while its nodes cannot be sized."""
-        plan = self._study.plan
-        command = format_run_command(plan.experiment, [*plan.changes, *planned.variant.settings])
-
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
             self._verify_inputs()  # Each run reads the components and the images again.
             rename_earlier_attempt(folder)
             try:
-                self._run_on_backend(experiment, folder, command, sizing)
+                self._run_on_backend(experiment, planned.variant, folder, sizing)
                 break
             except SizingMissed as error:
                 if attempt == RUN_ATTEMPTS_MAX:
@@ -165,9 +167,7 @@ class ContainerRunner:
                     f"This run is repeated, because its nodes could not be sized: {error.cause}"
                 )
             finally:
-                if folder.is_dir() and folder.name != SIZING_FOLDER:
-                    latest = read_attempts(folder, planned.title, planned.round)[-1]
-                    self._console.text(latest.terminal_line())
+                self._print_latest_attempt(planned, folder)
 
         verdict = completed_verdict(folder)
         if verdict is None:
@@ -177,14 +177,22 @@ class ContainerRunner:
         return verdict
 
     def _run_on_backend(
-        self, experiment: Experiment, folder: Path, command: str, sizing: SizingRecord | None
+        self, experiment: Experiment, variant: Variant, folder: Path, sizing: SizingRecord | None
     ) -> None:
+        plan = self._study.plan
+        command = format_run_command(plan.experiment, [*plan.changes, *variant.settings])
+
         if cluster := self._existing_cluster:
             command += f" {cluster.context.options}"
             existing_runner.run(cluster, experiment, folder, command, self._console)
         else:
             arms = list(self._study.experiments.values())
             kind_runner.run(experiment, folder, command, self._console, first=sizing, arms=arms)
+
+    def _print_latest_attempt(self, planned: PlannedRun, folder: Path) -> None:
+        if folder.is_dir() and folder.name != SIZING_FOLDER:
+            latest = read_attempts(folder, planned.title, planned.round)[-1]
+            self._console.text(latest.terminal_line())
 
     def _verify_inputs(self) -> None:
         """Refuse to continue if an image or a file has changed since the study began."""

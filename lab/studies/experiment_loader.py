@@ -7,7 +7,6 @@ never replaced in this way, so that `Study` notices an edit and refuses to conti
 
 import json
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Self
@@ -57,7 +56,8 @@ class ExperimentLoader:
         Raises:
             Refused: the result is not a valid experiment.
         """
-        # A run may add settings to those of its variant, so the variant is found as a prefix.
+        # A run may add settings to those of its variant, so the variant is found as a prefix:
+        # the run ("workload.pods=40", "outage_s=95") belongs to the variant ("workload.pods=40",).
         prefixes = [prefix for prefix in self.stored if tuple(settings[: len(prefix)]) == prefix]
         if not prefixes:
             return load_experiment(self.source, [*self.changes, *settings])
@@ -68,12 +68,13 @@ class ExperimentLoader:
         return _mark_as_set_by_user(experiment, [*self.changes, *settings])
 
     def _equals_today(self, stored: Mapping[Settings, ExperimentSource]) -> bool:
-        with suppress(Refused):  # Settings that fitted the stored version may not fit today's.
+        try:
             return all(
                 load_experiment(source).model_dump() == self.load(settings).model_dump()
                 for settings, source in stored.items()
             )
-        return False
+        except Refused:  # Settings that fitted the stored version may not fit today's.
+            return False
 
 
 def _mark_as_set_by_user(experiment: Experiment, settings: Sequence[str]) -> Experiment:
@@ -91,9 +92,9 @@ def _read_stored_experiments(
 ) -> dict[Settings, str]:
     """Return each variant's stored experiment as text, or nothing if the study is another one."""
     stored = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
-    names = {ALIASES.get(name, name) for name in (stored["experiment"], plan.experiment)}
-    is_same_experiment = len(names) == 1
-    if not is_same_experiment or tuple(stored["changes"]) != plan.changes:
+    stored_name = ALIASES.get(stored["experiment"], stored["experiment"])
+    current_name = ALIASES.get(plan.experiment, plan.experiment)
+    if stored_name != current_name or tuple(stored["changes"]) != plan.changes:
         return {}
 
     texts = {}

@@ -1,19 +1,19 @@
-"""Tests fixes against a run of the same experiment without them.
+"""Tests fixes against a *control*: a run of the same experiment without them.
 
-A *fix* should prevent the platform's collapse, and the *unfixed* run is its control. The control
-shows that the collapse happens on this machine, and decides the nodes' CPU limits, called *caps*.
-On kind, the lab's own cluster, a recent run can be reused as the control.
+A fix should prevent the platform's collapse. The control shows that the collapse happens on this
+machine, and decides the nodes' CPU limits, called *caps*. On kind, the lab's own cluster, a recent
+run can be reused as the control.
 """
 
 import json
 import math
 import shlex
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from lab.adapters.clock import SystemClock
 from lab.backends import dispatch
@@ -33,14 +33,14 @@ from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect
 from lab.report.folder import read_header
 from lab.runner.folder import EXPERIMENT_FILE, INPUTS_FILE, choose_folder
+from lab.studies.attempts import completed_verdict
 from lab.studies.duration import describe_minutes
 from lab.studies.shared_caps import must_keep_caps, record_to_follow
-from lab.studies.study import completed_verdict
 from lab.studies.sweep.plan import as_arm_name
 
 RUNS_FOLDER = Path("runs")
 
-UNFIXED_RUN_AGE_MAX = timedelta(hours=1)
+CONTROL_AGE_MAX = timedelta(hours=1)
 """An older run is no control, because the speed of a virtual machine changes over the hours."""
 
 
@@ -90,21 +90,24 @@ class FixTest:
             sentences.append(f"The run would test the fix {name}: {fix.description} ({changes}).")
         return sentences
 
-    def describe_size(self) -> str:
+    def describe_conditions(self) -> str:
         """Say what the runs with and without the fixes have in common."""
         if must_keep_caps(self.unfixed, self.fixed):
             return "with the same CPU caps and backlog"
         return "with the same CPU headroom and an equally long flood"
 
-    def record_to_follow(self, unfixed_run: Path) -> SizingRecord | None:
+    def record_to_follow(self, control: Path) -> SizingRecord | None:
         """Return the record from which the nodes of the run with the fixes are sized."""
         keep_caps = must_keep_caps(self.unfixed, self.fixed)
-        return record_to_follow([unfixed_run], self.fixed, keep_caps=keep_caps)
+        return record_to_follow([control], self.fixed, keep_caps=keep_caps)
 
-    def unfixed_run_on_kind(self, out: Path | None, command: str, console: LabConsole) -> JudgedRun:
-        """Run the control, which takes minutes, unless a recent run can be reused. Return it.
+    def run_or_reuse_control(
+        self, out: Path | None, command: str, console: LabConsole
+    ) -> JudgedRun:
+        """Return a recent control, or else spend some minutes on running one on kind.
 
-        `out` is the folder for the later run with the fixes, and `command` repeats the control.
+        `out` is the folder for the later run with the fixes. `command` is the command line that the
+        history of a new control records.
 
         Raises:
             LabError: `out` is taken, or the run was refused, aborted or not healed.
@@ -112,10 +115,10 @@ class FixTest:
         # An unusable `out` is refused now, and not after the first run.
         choose_folder(self.fixed.name, out, RUNS_FOLDER, SystemClock())
 
-        if folder := self.find_unfixed_run(out):
+        if folder := self.find_control(out):
             console.text(
                 f"This takes {describe_minutes([self.fixed])}. "
-                f"The fix is compared with {folder}, {self.describe_size()}."
+                f"The fix is compared with {folder}, {self.describe_conditions()}."
             )
             return JudgedRun.read(folder)
 
@@ -130,7 +133,7 @@ class FixTest:
         console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
         return run
 
-    def find_unfixed_run(self, out: Path | None) -> Path | None:
+    def find_control(self, out: Path | None) -> Path | None:
         """Return the newest run in `runs/` or next to `out` that can serve as the control."""
         now = SystemClock().utc()
         parents = {RUNS_FOLDER, out.parent} if out else {RUNS_FOLDER}
@@ -142,10 +145,7 @@ class FixTest:
                 with suppress(LabError, OSError, ValueError, TypeError):
                     header = read_header(folder)
                     start = datetime.fromisoformat(header.get("started_utc") or "")
-                    is_recent = now - start <= UNFIXED_RUN_AGE_MAX
-                    # Only a run on an existing cluster records the address of an API server.
-                    is_on_kind = not (header.get("host") or {}).get("server")
-                    if is_recent and is_on_kind and self._is_conclusive_unfixed_run(folder):
+                    if now - start <= CONTROL_AGE_MAX and _is_control(folder, header, self.unfixed):
                         started_at[folder] = start
         return max(started_at, key=lambda folder: started_at[folder], default=None)
 
@@ -171,38 +171,46 @@ class FixTest:
         }
         return self.effect([unfixed.verdict]).model_copy(update=details)
 
-    def _is_conclusive_unfixed_run(self, folder: Path) -> bool:
-        inputs_file = folder / INPUTS_FILE
-        stored_digests = json.loads(inputs_file.read_bytes()) if inputs_file.exists() else {}
-        if not self._has_unfixed_experiment(folder):
-            return False
-        if stored_digests != user_file_digests([self.unfixed]):
-            return False
-        if self.unfixed.workload.deployment.path:
-            return False  # The digests cannot tell whether the deployment's files were edited.
 
-        verdict = completed_verdict(folder)
-        if verdict is None:
-            return False
-        # A run that broke an SLO is never inconclusive, so its verdict needs a check of its own.
-        return verdict.verdict != "unknown" and not verdict.is_inconclusive
+def _is_control(folder: Path, header: Mapping[str, Any], unfixed: Experiment) -> bool:
+    """Return whether a stored run had this experiment on kind, and ended with a clear verdict."""
+    host = header.get("host") or {}
+    if host.get("server"):  # Only a run on an existing cluster records an API server.
+        return False
+    if not _had_same_inputs(folder, unfixed):
+        return False
 
-    def _has_unfixed_experiment(self, folder: Path) -> bool:
-        """Return whether a run had `unfixed`, as adapted to the machine. `stop_early` may vary."""
-        # A simulated run must work without the clients for containers.
-        from lab.sizing.corrections import Corrections  # noqa: PLC0415
+    verdict = completed_verdict(folder)
+    # A run that broke an SLO is never inconclusive, so its verdict needs a check of its own.
+    return verdict is not None and verdict.verdict != "unknown" and not verdict.is_inconclusive
 
-        record, _ = read_sizing(folder / HISTORY_FILE)
-        wanted = Corrections(record.values_for_machine).apply(self.unfixed).model_dump(mode="json")
-        stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
-        return {**stored, "stop_early": False} == {**wanted, "stop_early": False}
+
+def _had_same_inputs(folder: Path, experiment: Experiment) -> bool:
+    """Return whether a stored run had this experiment, and the user's files as they are now."""
+    # A simulated run must work without the clients for containers.
+    from lab.sizing.corrections import Corrections  # noqa: PLC0415
+
+    if experiment.workload.deployment.path:
+        return False  # The digests cannot tell whether the deployment's files were edited.
+
+    # The stored experiment was adapted to the machine. Only its `stop_early` may differ.
+    record, _ = read_sizing(folder / HISTORY_FILE)
+    wanted = Corrections(record.values_for_machine).apply(experiment).model_dump(mode="json")
+    stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
+    if {**stored, "stop_early": False} != {**wanted, "stop_early": False}:
+        return False
+
+    inputs_file = folder / INPUTS_FILE
+    stored_digests = json.loads(inputs_file.read_bytes()) if inputs_file.exists() else {}
+    return stored_digests == user_file_digests([experiment])
 
 
 def extend_to_outlast(experiment: Experiment, other_runs: Iterable[Path]) -> Experiment:
     """Return the experiment such that it does not stop early before any of `other_runs` ended.
 
-    Only an experiment with `recovery_s_min` stops once the platform is calm, so others are returned
-    unchanged. If no other run has a recovery phase, the experiment runs in full.
+    An experiment with `recovery_s_min` may stop after that time if the platform is calm. If another
+    run watched the recovery for 200 s, that minimum is raised to 200 s, but never beyond the whole
+    phase, `recovery_s`. Without such a run, the experiment runs in full.
     """
     if experiment.recovery_s_min is None:
         return experiment

@@ -45,22 +45,26 @@ def changed_inputs(
     stored: Mapping[str, str], current: Mapping[str, str], experiments: Collection[Experiment]
 ) -> list[str]:
     """Return the names of the stored inputs that have another content today."""
-    converted = json.loads(BYTE_DIGESTS_FILE.read_bytes())
-
-    # These pairs of a name and a stored digest count as unchanged. For the user's files, an older
-    # study has the digests of the whole files, with their comments.
-    equivalent = set(user_file_digests(experiments).items())
-    equivalent |= {(SIMULATOR_CODE, equal) for equal in EQUAL_SIMULATOR_DIGESTS}
-    if not any(map(_has_slo_on_requests_through_balancer, experiments)):
-        equivalent |= {(SIMULATOR_CODE, former) for former in FORMER_SIMULATOR_DIGESTS}
+    digest_without_comments = json.loads(BYTE_DIGESTS_FILE.read_bytes())
+    equivalent = _equivalent_digests(experiments)
 
     changed = []
     for name, old_digest in stored.items():
         if name not in current or (name, old_digest) in equivalent:
             continue
-        if current[name] != converted.get(old_digest, old_digest):
+        if current[name] != digest_without_comments.get(old_digest, old_digest):
             changed.append(name)
     return changed
+
+
+def _equivalent_digests(experiments: Collection[Experiment]) -> set[tuple[str, str]]:
+    """Return each `(name, digest)` that an older study may have stored for an unchanged input."""
+    # For the user's files, an older study has the digests of the whole files, with their comments.
+    equivalent = set(user_file_digests(experiments).items())
+    equivalent |= {(SIMULATOR_CODE, equal) for equal in EQUAL_SIMULATOR_DIGESTS}
+    if not any(map(_has_slo_on_requests_through_balancer, experiments)):
+        equivalent |= {(SIMULATOR_CODE, former) for former in FORMER_SIMULATOR_DIGESTS}
+    return equivalent
 
 
 def deployment_digests(experiments: Iterable[Experiment], progress: Progress) -> dict[str, str]:

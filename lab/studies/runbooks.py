@@ -30,9 +30,9 @@ from lab.report.runbooks import (
     screen_lines,
     summarize_for_comparison,
 )
-from lab.studies.attempts import attempt_folders, report_href
+from lab.studies.attempts import attempt_folders, completed_verdict, report_href
 from lab.studies.experiment_loader import ExperimentLoader
-from lab.studies.study import Study, completed_verdict
+from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, as_arm_name, parse_variants
 
 CONTROL = "do-nothing"
@@ -82,12 +82,12 @@ class RunbookComparison:
 
         # Comparing only stored runs must work without the clients for containers.
         from lab.studies.containers import ContainerRunner  # noqa: PLC0415
-        from lab.studies.sweep.on_containers import run_sweep  # noqa: PLC0415
+        from lab.studies.sweep.on_containers import ContainerSweep  # noqa: PLC0415
 
         self.study.check_folder(console)
         try:
             with ContainerRunner(self.study, self.loader, console, target=None) as runner:
-                return run_sweep(self.study, runner, rounds, console)
+                return ContainerSweep(self.study, runner, rounds, console).run()
         finally:
             self._write_results(rounds, console)
 
@@ -198,7 +198,7 @@ def _with_control(runbooks: RunbooksByName) -> RunbooksByName:
 
 
 def _runbook_name(argument: str) -> str:
-    """Name a runbook after its file. A run's own `runbook.yaml` is named after the run."""
+    """Return "shed" for `books/shed.yaml`, and "monday" for `runs/monday/runbook.yaml`."""
     path = Path(argument)
     name = path.resolve().parent.name if path.stem == "runbook" else path.stem
     return as_arm_name(name).strip() or "runbook"

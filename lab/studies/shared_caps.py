@@ -1,29 +1,21 @@
-"""Decides when a run takes its nodes' CPU caps from the run that it is compared with.
+"""Decides when a run takes its nodes' CPU limits, called *caps*, from a run it is compared with.
 
-A node's *cap* is the most CPU that it may use. A run normally sizes its own caps, as a *multiple*
-of the nodes' use at rest. If a variant changes that use, its own caps would cancel the very change
-that it tests, so it keeps the caps of the first run. A run *follows* another if it takes either the
-caps or the multiple from there. docs/developing/sizing.md has the full rules.
+A run normally sizes its own nodes: it measures their CPU use at rest, and sets each cap to a fixed
+*multiple* of that use. That would hide the effect of a variant which changes the use. For example,
+a shipper that needs twice the CPU would get larger nodes. Such a variant therefore keeps the caps
+of the first run. docs/developing/sizing.md has the full rules.
 """
 
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import Final
 
 from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.history.sizing import SizingRecord
 from lab.runner.folder import EXPERIMENT_FILE
-
-RunsToFollow = Sequence[Path] | None
-"""The folders of the runs that a run may follow, best first, or one of the next two constants."""
-FOLLOW_NO_RUN: Final = None
-"""The run sizes its own nodes."""
-FOLLOW_SIZING_RUN: Final = ()
-"""The run follows an extra run without faults, which only sizes the nodes for the usual load."""
 
 
 def must_keep_caps(first: Experiment, other: Experiment) -> bool:
@@ -32,45 +24,28 @@ def must_keep_caps(first: Experiment, other: Experiment) -> bool:
     return are_both_capped and _load_at_rest(first) != _load_at_rest(other)
 
 
-def follows_first_run(first: Experiment, other: Experiment) -> bool:
-    """Return whether a study sizes `other` from a run of `first`, by its caps or its multiple.
-
-    With caps, that is always so, unless `other` has the same load at rest on different nodes.
-    """
+def shares_sizing(first: Experiment, other: Experiment) -> bool:
+    """Return whether `other` takes the caps, or at least their multiple, from a run of `first`."""
     has_same_capped_nodes = first.shape.capped and first.shape == other.shape
     return must_keep_caps(first, other) or has_same_capped_nodes
-
-
-def varies_backlog(experiments: Iterable[Experiment]) -> bool:
-    """Return whether the outages leave different amounts of logs. All runs then need equal caps."""
-    backlogs = {(experiment.workload.backlog_s, experiment.outage_s) for experiment in experiments}
-    return len(backlogs) > 1
 
 
 def record_to_follow(
     folders: Iterable[Path], experiment: Experiment, *, keep_caps: bool
 ) -> SizingRecord | None:
-    """Return the record from which the experiment's nodes are sized, or None if no run has caps.
+    """Return the sizing of the first run in `folders` that has caps, or None if none has.
 
-    The record has the sizing and the speed of the first run in `folders` that has caps. Without
-    `keep_caps`, the experiment sizes its own nodes, at the same multiple.
+    The record is prepared as the starting point of a run of `experiment`. Without `keep_caps`, it
+    lacks the caps, so that the new run sizes its own nodes at the same multiple.
     """
-    # A simulated run must work without the clients for containers.
-    from lab.sizing.corrections import Corrections  # noqa: PLC0415
-
     for folder in folders:
         history = History.read(folder / HISTORY_FILE)
         record = history.sizing
-        if not (record.caps and record.caps.core_cap_cores):  # A cap of 0 is no cap.
+        if record.caps is None or record.caps.core_cap_cores == 0:  # A cap of 0 is no cap.
             continue
 
-        # If the experiment asks for another multiple, the app nodes' cap is scaled to match. The
-        # stored multiple was corrected for this machine, so the new one is corrected as well.
-        stored_experiment = json.loads((folder / EXPERIMENT_FILE).read_bytes())
-        corrected = Corrections(record.values_for_machine).apply(experiment)
-        factor = corrected.shape.cap_multiple / stored_experiment["shape"]["cap_multiple"]
+        factor = _requested_cap_factor(experiment, folder, record)
         caps = replace(record.caps, app_cap_cores=round(factor * record.caps.app_cap_cores, 4))
-
         changes = {
             "caps": caps if keep_caps else None,
             "calibrated_values": record.values_for_machine,
@@ -79,6 +54,18 @@ def record_to_follow(
         }
         return record.model_copy(update=changes | reference_settings(history))
     return None
+
+
+def _requested_cap_factor(experiment: Experiment, folder: Path, record: SizingRecord) -> float:
+    """Return 1.5 if the experiment asks for a multiple of 3, and the run in `folder` had 2."""
+    # A simulated run must work without the clients for containers.
+    from lab.sizing.corrections import Corrections  # noqa: PLC0415
+
+    # The stored multiple was adapted to this machine, so the new one must be adapted as well.
+    stored_experiment = json.loads((folder / EXPERIMENT_FILE).read_bytes())
+    stored_multiple: float = stored_experiment["shape"]["cap_multiple"]
+    adapted = Corrections(record.values_for_machine).apply(experiment)
+    return adapted.shape.cap_multiple / stored_multiple
 
 
 def _load_at_rest(experiment: Experiment) -> tuple[object, ...]:

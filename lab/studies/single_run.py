@@ -38,7 +38,7 @@ class RunRequest:
         command: the command line that repeats the run. The run's history records it.
         target: an existing cluster to use instead of kind.
         fix: the fixes under test, if there are any.
-        unfixed_command: the command line that repeats the control.
+        control_command: the command line that repeats the control.
     """
 
     experiment: Experiment
@@ -46,7 +46,7 @@ class RunRequest:
     command: str
     target: "RemoteTarget | None"
     fix: FixTest | None = None
-    unfixed_command: str = ""
+    control_command: str = ""
 
     @classmethod
     def load(
@@ -78,12 +78,12 @@ class RunRequest:
 
         # The simulator adds its world and the seed of each run to the command itself.
         recorded_changes = _without_seed(changes) if world == "sim" else changes
-        unfixed_command = dispatch.format_run_command(name, recorded_changes)
+        control_command = dispatch.format_run_command(name, recorded_changes)
         command = dispatch.format_run_command(name, recorded_changes, fixes)
         if target:
             command += f" {target.context.options}"
 
-        return cls(experiment, world, command, target, fix, unfixed_command)
+        return cls(experiment, world, command, target, fix, control_command)
 
     @property
     def is_on_kind(self) -> bool:
@@ -141,7 +141,7 @@ class RunRequest:
 
     def _test_fix_on_kind(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
         """Find or make the control first, and then run with the fix under the same conditions."""
-        control = fix.unfixed_run_on_kind(out, self.unfixed_command, console)
+        control = fix.run_or_reuse_control(out, self.control_command, console)
 
         # The nodes' CPU limits are derived from the control, and the run lasts at least as long.
         sizing = fix.record_to_follow(control.folder)
@@ -164,7 +164,7 @@ class RunRequest:
     def _simulate_controls(self, fix: FixTest, console: LabConsole, repeat: int) -> list[Verdict]:
         from lab.backends.simulator import verdicts_of_seeds  # noqa: PLC0415  # As above.
 
-        return verdicts_of_seeds(fix.unfixed, self.unfixed_command, console, repeat)
+        return verdicts_of_seeds(fix.unfixed, self.control_command, console, repeat)
 
 
 def _without_seed(changes: Sequence[str]) -> list[str]:
@@ -172,8 +172,8 @@ def _without_seed(changes: Sequence[str]) -> list[str]:
 
 
 def _describe_planned_control(fix: FixTest, out: Path | None) -> str:
-    conditions = fix.describe_size()
-    control_folder = fix.find_unfixed_run(out)
+    conditions = fix.describe_conditions()
+    control_folder = fix.find_control(out)
     if control_folder:
         return f"The fix would be compared with {control_folder}, {conditions}."
     return (

@@ -14,11 +14,12 @@ from typing import Any, Literal
 
 from pydantic import ValidationError
 
-from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
+from lab.report.sweep.attempts import Attempt
+from lab.studies.attempts import completed_verdict
 from lab.studies.inputs import changed_inputs, deployment_digests, input_digests
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant
 
@@ -64,14 +65,15 @@ class Study:
         """Return where a sweep on containers stores the variant's run of this round."""
         return self.folder / PlannedRun(round_number, variant).folder
 
+    def empty_attempts(self) -> dict[tuple[str, ...], list[Attempt]]:
+        """Return an empty list for each variant, in the order in which the tables show them."""
+        return {variant.values: [] for variant in self.experiments}
+
     def has_runs(self) -> bool:
         return has_finished_run(self.folder)
 
     def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
-        """Verify the folder and store today's record in it, as `verify_and_record_inputs` does.
-
-        This also covers the deployed shippers, and warns if the stored runs recorded no inputs.
-        """
+        """Call `verify_and_record_inputs` before the first run, and warn of an old format."""
         deployments = deployment_digests(self.experiments.values(), console)
         stored = self.verify_and_record_inputs(deployments, dry_run=dry_run)
         if "inputs" not in stored:
@@ -83,10 +85,10 @@ class Study:
     def verify_and_record_inputs(
         self, more_inputs: Mapping[str, str] | None = None, *, dry_run: bool = False
     ) -> PlanRecord:
-        """Check that the stored runs had today's plan and inputs, and return their record.
+        """Check that nothing has changed since the stored runs, and update `sweep.json`.
 
-        Unless this is a `dry_run`, today's record is then stored. `more_inputs` has the digests of
-        images and deployments. An input that was not recorded before is added.
+        `more_inputs` has further digests by name, such as those of images. A `dry_run` writes
+        nothing. The result is the record as it was before the update.
 
         Raises:
             Refused: the folder has another study, an input has changed, or the folder is unusable.
@@ -134,14 +136,16 @@ class Study:
             raise self._cannot_continue(cause)
 
         advice = f"undo the change, or {ANOTHER_FOLDER_HINT}"
-        since_start = f"since the {self.kind} started"
         if changes := _changed_experiment_fields(stored, current):
-            cause = f"the experiment has changed {since_start}: {_abbreviate(changes)}"
+            cause = (
+                f"the experiment has changed since the {self.kind} started: {_abbreviate(changes)}"
+            )
             raise self._cannot_continue(cause, advice)
 
         stored_inputs = stored.get("inputs", {})
         if changes := changed_inputs(stored_inputs, current["inputs"], self.experiments.values()):
-            raise self._cannot_continue(f"changed {since_start}: {_abbreviate(changes)}", advice)
+            cause = f"changed since the {self.kind} started: {_abbreviate(changes)}"
+            raise self._cannot_continue(cause, advice)
 
     def _cannot_continue(self, cause: str, advice: str = ANOTHER_FOLDER_HINT) -> Refused:
         return Refused(f"continue the {self.kind} in {self.folder}", cause, advice)
@@ -155,26 +159,6 @@ def has_finished_run(folder: Path) -> bool:
         if is_simulated_run or completed_verdict(path):
             return True
     return False
-
-
-def stored_verdict(folder: Path) -> Verdict | None:
-    """Return the verdict in a run's folder, or None if it is missing or damaged."""
-    try:
-        return Verdict.from_json((folder / "verdict.json").read_text(encoding="utf-8"))
-    except (FileNotFoundError, NotADirectoryError, ValueError):
-        return None
-
-
-def completed_verdict(folder: Path) -> Verdict | None:
-    """Return the verdict in a run's folder, but only if the run reached its end."""
-    verdict = stored_verdict(folder)
-    return verdict if verdict and verdict.status == "completed" else None
-
-
-def has_conclusive_run(folder: Path) -> bool:
-    """Return whether a run's folder has a completed run whose verdict is not unknown."""
-    verdict = completed_verdict(folder)
-    return verdict is not None and verdict.verdict != "unknown"
 
 
 def _write_if_changed(file: Path, record: PlanRecord) -> None:
@@ -229,7 +213,6 @@ def _describe_differences(before: Any, now: Any, path: str = "") -> Iterator[str
 
 
 def _abbreviate(changes: Sequence[str]) -> str:
-    shown = list(changes[:CHANGES_SHOWN_MAX])
-    if len(changes) > CHANGES_SHOWN_MAX:
-        shown.append(f"and {len(changes) - CHANGES_SHOWN_MAX} more")
-    return "; ".join(shown)
+    text = "; ".join(changes[:CHANGES_SHOWN_MAX])
+    omitted = len(changes) - CHANGES_SHOWN_MAX
+    return f"{text}; and {omitted} more" if omitted > 0 else text

@@ -6,7 +6,7 @@ if that candidate were the threshold. The next run is at the weighted median.
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from itertools import accumulate
 from statistics import NormalDist
@@ -81,6 +81,10 @@ class SearchAxis:
         """Return the value, or the nearest end if it is outside the range."""
         _lowest, median, _highest = sorted((self.harmless, value, self.harmful))
         return median
+
+    def sort(self, values: Iterable[float]) -> list[float]:
+        """Return the values from harmless to harmful."""
+        return sorted(values, key=self.step_of_value)
 
     def value_at_step(self, step: float) -> float:
         """Return the value that lies this many steps from the harmless end."""

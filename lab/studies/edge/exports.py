@@ -1,8 +1,8 @@
 """Gives the result of an edge search to other programs: as pass or fail, JUnit XML and JSON.
 
-A search passes if it has an answer. With `--at-least`, it passes only if no value up to that one is
-harmful. There is one `SearchResult` for each *arm*, a variant of the experiment. It has a *view*
-for each kind of harm: lost nodes, and broken *limits* (SLOs), in this order.
+There is one `SearchResult` for each *arm*, a variant of the experiment. It has up to two *edges*:
+the value from which nodes are lost, and the value from which an SLO (a *limit*) breaks. A search
+passes if it has an answer. With `--at-least`, every run up to that value must also be good.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,36 +11,45 @@ from typing import Any
 
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 from lab.report.sweep.proportions import exact_interval
-from lab.studies.edge.answer import describe_result, describe_view
+from lab.studies.edge.answer import describe_edge, describe_result
+from lab.studies.edge.edges import Edge, LimitEdge, NodeEdge, edges_of
 from lab.studies.edge.result import (
     NO_RECOVERY_LINK,
     NODES_LOST_LINK,
+    Grade,
     SearchAttempt,
     SearchResult,
     Trial,
 )
 from lab.studies.edge.shipper import lines_lost
+from lab.studies.edge.thresholds import (
+    Threshold,
+    estimate_link,
+    loss_threshold,
+    recovery_threshold,
+    runs_saved_by_hint,
+)
 
-LINK_BY_JSON_KEY = {"nodes_lost": NODES_LOST_LINK, "stays_down": NO_RECOVERY_LINK}
-"""These are the steps of the cascade, called *links*, whose thresholds `edge.json` has."""
+JSON_BY_GRADE = {Grade.BAD: True, Grade.GOOD: False, Grade.UNKNOWN: None}
+"""The keys of `edge.json` name a failure, as in `"nodes_lost": true`."""
 
 
 def check_result(search: SearchResult, at_least: float | None) -> Outcome:
-    """Return "failure" for harm up to `at_least`, "error" if the runs cannot tell, or "passed"."""
-    outcomes = {_check_view(view, at_least) for view in search.views}
+    """Return "failure" for a bad run up to `at_least`, "error" if that is open, or "passed"."""
+    outcomes = {_check_edge(edge, at_least) for edge in edges_of(search)}
     if "failure" in outcomes:
         return "failure"
     return "error" if "error" in outcomes else "passed"
 
 
-def _check_view(view: SearchResult, at_least: float | None) -> Outcome:
+def _check_edge(edge: Edge, at_least: float | None) -> Outcome:
     if at_least is None:
-        return "error" if view.inconclusive or view.doubted_harm else "passed"
+        return "error" if edge.is_inconclusive or edge.first_suspect else "passed"
 
-    is_harmless = view.is_harmless_up_to(at_least)  # This is None if the runs cannot tell.
-    if is_harmless is False:
+    grade = edge.grade_up_to(at_least)
+    if grade is Grade.BAD:
         return "failure"
-    return "passed" if is_harmless and not view.inconclusive else "error"
+    return "error" if grade is Grade.UNKNOWN or edge.is_inconclusive else "passed"
 
 
 def as_junit(
@@ -52,7 +61,7 @@ def as_junit(
         if at_least is None:
             arm_cases = [_edge_case(search)]
         else:
-            arm_cases = [_required_value_case(view, at_least) for view in search.views]
+            arm_cases = [_required_value_case(edge, at_least) for edge in edges_of(search)]
         arm_cases += _attempt_cases(search, at_least)
 
         prefix = f"{search.arm}: " if search.arm else ""
@@ -64,34 +73,35 @@ def as_junit(
 
 
 def _edge_case(search: SearchResult) -> JunitCase:
-    """Return a case that passes only if a harmless run lies before the first harmful one."""
-    has_harmless_side = all(view.survived for view in search.views)
-    has_harmful_side = any(view.first_harm for view in search.views)
+    """Return a case that passes only if the search has runs on both sides of the edge."""
+    has_good_side = all(edge.last_safe for edge in edges_of(search))
+    has_bad_side = any(edge.first_bad for edge in edges_of(search))
 
     outcome = check_result(search, at_least=None)
-    if outcome == "passed" and not (has_harmless_side and has_harmful_side):
+    if outcome == "passed" and not (has_good_side and has_bad_side):
         outcome = "failure"
     return JunitCase("the edge is found", outcome, describe_result(search))
 
 
-def _required_value_case(view: SearchResult, at_least: float) -> JunitCase:
-    claim = "limits are kept with" if view.by_limits else "nodes survive"
-    name = f"{claim} {view.field}={at_least:g}"
-    return JunitCase(name, _check_view(view, at_least), describe_view(view))
+def _required_value_case(edge: Edge, at_least: float) -> JunitCase:
+    claim = "limits are kept with" if isinstance(edge, LimitEdge) else "nodes survive"
+    name = f"{claim} {edge.search.field}={at_least:g}"
+    return JunitCase(name, _check_edge(edge, at_least), describe_edge(edge))
 
 
 def _attempt_cases(search: SearchResult, at_least: float | None) -> Iterator[JunitCase]:
-    # All views have the same attempts in the same order, but each judges its own kind of harm.
-    for entries in zip(*(view.attempts for view in search.views), strict=True):
-        value, attempt, _ = entries[0]
-        harms = [entry.is_harmful for entry in entries]
+    # All edges list the same attempts in the same order, but each gives its own grades.
+    for entries in zip(*(edge.attempts for edge in edges_of(search)), strict=True):
+        value = entries[0].value
+        attempt = entries[0].attempt
+        grades = {entry.grade for entry in entries}
 
-        # Harm fails a case only up to `at_least`, because a search has to go beyond the edge.
-        must_be_harmless = at_least is not None and search.axis.is_up_to(value, at_least)
+        # A bad run fails its case only up to `at_least`, because a search must cross the edge.
+        must_be_good = at_least is not None and search.axis.is_up_to(value, at_least)
         outcome: Outcome = "passed"
-        if any(harms) and must_be_harmless:
+        if Grade.BAD in grades and must_be_good:
             outcome = "failure"
-        elif None in harms:  # The attempt has no clear result in at least one view.
+        elif Grade.UNKNOWN in grades:
             outcome = "skipped"
 
         name = f"{attempt.name} with {search.field}={value:g}"
@@ -111,45 +121,54 @@ def _arm_as_json(search: SearchResult) -> dict[str, Any]:
         "from": search.axis.harmless,
         "to": search.axis.harmful,
         "answer": describe_result(search),
-        "edges": {key: _threshold_as_json(search, link) for key, link in LINK_BY_JSON_KEY.items()},
+        "edges": _thresholds_as_json(search),
     }
-
-    limit_view = search.views[-1]
-    has_limits = limit_view.by_limits  # Without limits, the last view is that of lost nodes.
-    if has_limits:
+    if search.has_limits:
+        limit_edge = LimitEdge(search)
         arm["limit_edge"] = {
-            "first": limit_view.first_broken_limits,
-            "kept": limit_view.survived,
-            "broken": limit_view.first_harm,
+            "first": limit_edge.first_broken_limits,
+            "kept": limit_edge.last_safe,
+            "broken": limit_edge.first_bad,
         }
 
-    loss_values = [] if search.by_limits else search.sides_of_edge
-    arm["losses"] = [_losses_as_json(search, value) for value in loss_values]
-    arm["runs"] = [_run_as_json(run, has_limits=has_limits) for run in search.runs]
-    arm["attempts"] = [_attempt_as_json(entry) for entry in search.attempts]
-    arm["runs_saved"] = search.runs_saved()
+    node_edge = NodeEdge(search)
+    loss_values = [] if search.limits_only else node_edge.sides
+    arm["losses"] = [_losses_as_json(node_edge, value) for value in loss_values]
+    arm["runs"] = [_run_as_json(run, has_limits=search.has_limits) for run in search.runs]
+    arm["attempts"] = [_attempt_as_json(entry) for entry in node_edge.attempts]
+    arm["runs_saved"] = runs_saved_by_hint(search)
     return arm
 
 
-def _threshold_as_json(search: SearchResult, link: int) -> dict[str, Any] | None:
-    threshold = None if search.by_limits else search.threshold(link)
+def _thresholds_as_json(search: SearchResult) -> dict[str, Any]:
+    if search.limits_only:
+        return {"nodes_lost": None, "stays_down": None}
+    return {
+        "nodes_lost": _threshold_as_json(search, NODES_LOST_LINK, loss_threshold(search)),
+        "stays_down": _threshold_as_json(search, NO_RECOVERY_LINK, recovery_threshold(search)),
+    }
+
+
+def _threshold_as_json(
+    search: SearchResult, link: int, threshold: Threshold | None
+) -> dict[str, Any] | None:
     if threshold is None:
         return None
 
     likely = None
     if threshold.value is not None:
-        likely = [float(f"{value:.3g}") for value in search.estimate(link).likely]
+        likely = [float(f"{value:.3g}") for value in estimate_link(search, link).likely]
     return {
         "found": threshold.found,
         "value": threshold.value,
-        "exceptions": [value for value, _ in threshold.exceptions],
+        "exceptions": search.axis.sort([*threshold.bad_exceptions, *threshold.good_exceptions]),
         "likely": likely,
         "simulated": float(f"{search.hints[link]:.3g}") if link in search.hints else None,
     }
 
 
-def _losses_as_json(search: SearchResult, value: float) -> dict[str, Any]:
-    runs_with_loss, runs = search.count_losses(value)
+def _losses_as_json(edge: NodeEdge, value: float) -> dict[str, Any]:
+    runs_with_loss, runs = edge.count_losses(value)
     return {
         "value": value,
         "runs_with_loss": runs_with_loss,
@@ -159,12 +178,15 @@ def _losses_as_json(search: SearchResult, value: float) -> dict[str, Any]:
 
 
 def _run_as_json(run: Trial, *, has_limits: bool) -> dict[str, Any]:
-    fields: dict[str, Any] = {"value": run.value}
-    fields |= {key: run.link_fired(link) for key, link in LINK_BY_JSON_KEY.items()}
+    fields: dict[str, Any] = {
+        "value": run.value,
+        "nodes_lost": JSON_BY_GRADE[run.grade_by_link(NODES_LOST_LINK)],
+        "stays_down": JSON_BY_GRADE[run.grade_by_link(NO_RECOVERY_LINK)],
+    }
     if run.verdict.shippers:
         fields["lines_lost"] = lines_lost(run)
     if has_limits:
-        fields["limit_broken"] = run.broke_limit
+        fields["limit_broken"] = JSON_BY_GRADE[run.grade_by_limits()]
         fields |= run.verdict.model_dump(include={"limits"})
     fields["report"] = run.href
     return fields

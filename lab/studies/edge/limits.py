@@ -1,108 +1,108 @@
 """Writes the part of an edge search's answer that says which limit breaks first.
 
-A *limit* is an SLO in the experiment, such as a bound on the share of failed requests. Each run
-keeps or breaks it, or cannot tell. The *edge* lies between two values of the varied field:
-`search.survived`, up to which every limit was kept, and `search.first_harm`, at which one broke.
-Either is None if no run lies on that side.
+A *limit* is an SLO in the experiment, such as a bound on the share of failed requests. A run is
+good if it keeps every limit, and bad if it breaks one. The *edge* lies between two values of the
+varied field, `edge.last_safe` and `edge.first_bad`. Either is None if no run lies on that side.
 """
 
 from collections.abc import Iterable, Iterator
+from typing import Final
 
 from lab.checkers.limits import LimitResult
 from lab.core.formatting import join_with_and, pluralize
-from lab.experiments.limits import Limit
-from lab.studies.edge.result import SearchResult
+from lab.studies.edge.edges import LimitEdge
+from lab.studies.edge.result import Grade
+
+STATUSES_BY_PRIORITY: Final = ("broken", "kept", "unknown")
+"""If runs with the same value disagree, one broken run outweighs any number of kept ones."""
 
 
-def limit_sentences(search: SearchResult) -> Iterator[str]:
+def limit_sentences(edge: LimitEdge) -> Iterator[str]:
     """Say which limit breaks first, and how the limits stood on both sides of the edge."""
-    scope = "In the simulator" if search.simulated else "In these runs"
-    yield f"{scope}, {_describe_edge(search)}."
+    good_values = edge.values(Grade.GOOD)
+    scope = "In the simulator" if edge.search.simulated else "In these runs"
+    if edge.first_bad is not None:
+        yield f"{scope}, {_describe_first_break(edge, edge.first_bad)}."
+    elif good_values:
+        tried = _list_distinct_values(edge, good_values)
+        yield f"{scope}, no limit breaks with {edge.search.field} = {tried}."
+    else:
+        yield f"{scope}, it is unknown whether a limit breaks."
 
-    kept_values = [value for value, harmed in search.harm_outcomes() if not harmed]
-    if search.survived is not None:
-        count = kept_values.count(search.survived)  # No run with this value broke a limit.
-        value = search.format_value(search.survived)
+    if edge.last_safe is not None:
+        count = good_values.count(edge.last_safe)  # No run with this value broke a limit.
+        value = edge.format_value(edge.last_safe)
         yield f"With {value}, every limit was kept in {count} of {pluralize(count, 'run')}."
 
-    if search.first_harm is not None:
-        for name in search.limit_names:
-            yield _describe_limit(search, name, search.first_harm)
+    if edge.first_bad is not None:
+        for name in edge.limit_names:
+            at_edge = _describe_limit_at(edge, name, edge.first_bad)
+            beyond_edge = _describe_limit_beyond(edge, name, edge.first_bad)
+            yield f"{at_edge}; {beyond_edge}." if beyond_edge else f"{at_edge}."
 
-    kept_beyond_edge = [value for value in kept_values if not search.is_harmless_up_to(value)]
-    if kept_beyond_edge:
-        runs = pluralize(len(kept_beyond_edge), "run")
-        values = _list_distinct_values(search, kept_beyond_edge)
+    exceptions = [value for value in good_values if edge.grade_up_to(value) is not Grade.GOOD]
+    if exceptions:
+        runs = pluralize(len(exceptions), "run")
+        values = _list_distinct_values(edge, exceptions)
         yield f"The edge is not sharp: every limit was kept in {runs} with {values}."
-    if search.survived is None and search.axis.harmful in kept_beyond_edge:
+    if edge.last_safe is None and edge.search.axis.harmful in exceptions:
         yield "If the other end of the range is the harmless one, swap the ends in --vary."
 
 
-def describe_bounds(result: LimitResult) -> str:
-    """Return the bounds of a limit with their unit, such as `at most 1 %`."""
-    limit = Limit(name=result.name, series=result.series, max=result.max, min=result.min)
-    return limit.describe_bounds()
+def _describe_first_break(edge: LimitEdge, first_bad: float) -> str:
+    """Return a clause such as `the limit "p99" breaks first, between outage_s = 60 s and 95 s`."""
+    field = edge.search.field
+    broken = edge.format_value(first_bad)
 
+    names = [f'"{name}"' for name in edge.first_broken_limits]
+    if len(names) == 1:
+        claim = f"the limit {names[0]} breaks"
+    else:
+        claim = f"the limits {join_with_and(names)} break"
 
-def _describe_edge(search: SearchResult) -> str:
-    """Return a clause such as `the limit "p99" breaks first, between ... and ...`."""
-    if search.first_harm is None:
-        tried = _list_distinct_values(search, [value for value, _ in search.harm_outcomes()])
-        if not tried:
-            return "it is unknown whether a limit breaks"
-        return f"no limit breaks with {search.field} = {tried}"
+    if edge.last_safe is None:
+        mildest = "least" if edge.search.axis.is_rising else "most"
+        return f"{claim} already with {field} = {broken}, the {mildest} that was tried"
 
-    first_limits = search.first_broken_limits
-    names = join_with_and([f'"{name}"' for name in first_limits])
-    is_single = len(first_limits) == 1
-    claim = f"the limit {names} breaks" if is_single else f"the limits {names} break"
-
-    broken = search.format_value(search.first_harm)
-    if search.survived is None:
-        mildest = "least" if search.axis.is_rising else "most"
-        return f"{claim} already with {search.field} = {broken}, the {mildest} that was tried"
-
-    between = f"between {search.field} = {search.format_value(search.survived)} and {broken}"
-    if not all(_is_judged_at(search, name, search.first_harm) for name in search.limit_names):
-        return f"{claim} {between}, and it is unknown which limit breaks first"
-    if is_single:
+    between = f"between {field} = {edge.format_value(edge.last_safe)} and {broken}"
+    for name in edge.limit_names:
+        if all(result.status == "unknown" for result in _results_at(edge, name, first_bad)):
+            return f"{claim} {between}, and it is unknown which limit breaks first"
+    if len(names) == 1:
         return f"{claim} first, {between}"
     return f"{claim} first, in an unknown order, {between}"
 
 
-def _describe_limit(search: SearchResult, name: str, first_harm: float) -> str:
-    """Say how one limit ended with the first harmful value, and what the runs beyond it showed."""
-    results = _results_at(search, name, first_harm)
+def _describe_limit_at(edge: LimitEdge, name: str, value: float) -> str:
+    """Return a clause such as `With 95 s, "p99" was broken in 1 of 2 runs ([measurements])`."""
+    results = _results_at(edge, name, value)
     statuses = [result.status for result in results]
-    # One broken run outweighs any number of kept ones.
-    status = min(statuses, key=("broken", "kept", "unknown").index)
+    status = next(status for status in STATUSES_BY_PRIORITY if status in statuses)
     count = f"{statuses.count(status)} of {pluralize(len(statuses), 'run')}"
 
+    limit = results[0]  # All results have the same series and bounds.
     figures = join_with_and([result.figure or "no value" for result in results])
-    measured = f"{results[0].series}: {figures}; allowed: {describe_bounds(results[0])}"
-    value = search.format_value(first_harm)
-    at_edge = f'With {value}, "{name}" was {status} in {count} ({measured})'
-
-    # If the limit did not break at the edge, add what is known about harsher values.
-    broken_at = search.limit_broken_at(name)
-    if broken_at == first_harm:
-        return f"{at_edge}."
-    if broken_at is not None:
-        return f"{at_edge}; it broke with {search.format_value(broken_at)}."
-
-    kept_values = [run.value for run, limit in search.limit_results(name) if limit.status == "kept"]
-    if kept_values and search.axis.is_milder(first_harm, than=kept_values[-1]):
-        return f"{at_edge}; it was still kept with {search.format_value(kept_values[-1])}."
-    return f"{at_edge}."
+    measurements = f"{limit.series}: {figures}; allowed: {limit.bounds}"
+    return f'With {edge.format_value(value)}, "{name}" was {status} in {count} ({measurements})'
 
 
-def _results_at(search: SearchResult, name: str, value: float) -> list[LimitResult]:
-    return [result for run, result in search.limit_results(name) if run.value == value]
+def _describe_limit_beyond(edge: LimitEdge, name: str, first_bad: float) -> str | None:
+    """Say what harsher values did to a limit, or return None if they add nothing."""
+    broken_values = edge.limit_values(name, "broken")
+    if first_bad in broken_values:
+        return None
+    if broken_values:
+        return f"it broke with {edge.format_value(broken_values[0])}"
+
+    kept_values = edge.limit_values(name, "kept")
+    if kept_values and edge.search.axis.is_milder(first_bad, than=kept_values[-1]):
+        return f"it was still kept with {edge.format_value(kept_values[-1])}"
+    return None
 
 
-def _is_judged_at(search: SearchResult, name: str, value: float) -> bool:
-    return any(result.status != "unknown" for result in _results_at(search, name, value))
+def _results_at(edge: LimitEdge, name: str, value: float) -> list[LimitResult]:
+    return [result for run, result in edge.limit_results(name) if run.value == value]
 
 
-def _list_distinct_values(search: SearchResult, values: Iterable[float]) -> str:
-    return join_with_and([search.format_value(value) for value in dict.fromkeys(values)])
+def _list_distinct_values(edge: LimitEdge, values: Iterable[float]) -> str:
+    return join_with_and([edge.format_value(value) for value in dict.fromkeys(values)])

@@ -13,15 +13,10 @@ from lab.core.formatting import number, pluralize
 from lab.experiments.limits import format_value
 from lab.report.template import render_template
 from lab.studies.edge.answer import describe_hint, describe_result
+from lab.studies.edge.edges import LimitEdge, NodeEdge
 from lab.studies.edge.estimate import SearchAxis
-from lab.studies.edge.limits import describe_bounds
-from lab.studies.edge.result import (
-    NO_RECOVERY_LINK,
-    NODES_LOST_LINK,
-    SearchResult,
-    Trial,
-    round_to_two_digits,
-)
+from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, Grade, SearchResult, Trial
+from lab.studies.edge.thresholds import loss_threshold, recovery_threshold, round_to_two_digits
 
 AXIS_SECTIONS = 4
 """The ticks divide the axis into this many equal parts."""
@@ -51,19 +46,17 @@ def render_edge_page(
         rows=[_arm_section(search) for search in searches],
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=first_arm.simulated,
-        by_limits=first_arm.by_limits,
-        has_limits=any(search.views[-1].by_limits for search in searches),
+        by_limits=first_arm.limits_only,
+        has_limits=any(search.has_limits for search in searches),
         node=first_arm.node_noun,
     )
 
 
 def _arm_section(search: SearchResult) -> dict[str, Any]:
-    # The last view judges the runs by their limits, unless they have none.
-    limit_view = search.views[-1]
-    plotted_limits = limit_view.limit_names if limit_view.by_limits else []
+    limit_edge = LimitEdge(search)
     attempts = [
-        (f"{attempt.name}, {search.field}={value:g}", attempt)
-        for value, attempt, _ in search.attempts
+        (f"{entry.attempt.name}, {search.field}={entry.value:g}", entry.attempt)
+        for entry in NodeEdge(search).attempts
     ]
     return {
         "arm": search.arm,
@@ -72,8 +65,8 @@ def _arm_section(search: SearchResult) -> dict[str, Any]:
         "dots": _run_dots(search),
         "marks": _threshold_marks(search),
         "ticks": _axis_ticks(search.axis),
-        "plots": [_limit_plot(limit_view, name) for name in plotted_limits],
-        "edge": sorted(_x_percent(search.axis, value) for value in limit_view.sides_of_edge),
+        "plots": [_limit_plot(limit_edge, name) for name in limit_edge.limit_names],
+        "edge": sorted(_x_percent(search.axis, value) for value in limit_edge.sides),
         "attempts": attempts,
     }
 
@@ -92,32 +85,31 @@ def _run_dots(search: SearchResult) -> list[dict[str, Any]]:
 
 def _classify_run(run: Trial, node_noun: str) -> tuple[str, str]:
     """Return the CSS class of a run's dot, and its outcome in words."""
-    lost_nodes = run.link_fired(NODES_LOST_LINK)
-    if lost_nodes is None:
+    if run.grade_by_link(NODES_LOST_LINK) is Grade.UNKNOWN:
         return "unknown", "no clear result, not counted"
 
+    lost_nodes = run.link_fired(NODES_LOST_LINK)
     nodes = f"{node_noun}s lost" if lost_nodes else f"no {node_noun} lost"
-    stayed_down = run.link_fired(NO_RECOVERY_LINK)
-    if stayed_down:
+    recovery = run.grade_by_link(NO_RECOVERY_LINK)
+    if recovery is Grade.BAD:
         return "down", f"{nodes}, did not recover by itself"
 
     css_class = "lost" if lost_nodes else "survived"
-    if stayed_down is None or run.verdict.metastable.verdict is None:
+    if recovery is Grade.UNKNOWN or run.verdict.metastable.verdict is None:
         return css_class, f"{nodes}, not known whether it recovered"
     return css_class, f"{nodes}, recovered"
 
 
 def _threshold_marks(search: SearchResult) -> list[dict[str, Any]]:
     """Return a vertical line for each threshold within the range."""
-    styles = {
-        NODES_LOST_LINK: {"kind": "lost", "label": f"no {search.node_noun} lost up to here"},
-        NO_RECOVERY_LINK: {"kind": "down", "label": "no recovery from here on"},
-    }
     marks = []
-    for link, style in styles.items():
-        threshold = search.threshold(link)
+    for threshold, css_class, label in (
+        (loss_threshold(search), "lost", f"no {search.node_noun} lost up to here"),
+        (recovery_threshold(search), "down", "no recovery from here on"),
+    ):
         if threshold and threshold.value is not None:
-            marks.append({"x": _x_percent(search.axis, threshold.value), **style})
+            x = _x_percent(search.axis, threshold.value)
+            marks.append({"x": x, "kind": css_class, "label": label})
     return marks
 
 
@@ -128,9 +120,9 @@ def _axis_ticks(axis: SearchAxis) -> list[tuple[float, str]]:
     return [(_x_percent(axis, value), number(value)) for value in values]
 
 
-def _limit_plot(search: SearchResult, name: str) -> dict[str, Any]:
-    """Lay out the figure that one limit measured in each run, together with the limit's bounds."""
-    results = search.limit_results(name)
+def _limit_plot(edge: LimitEdge, name: str) -> dict[str, Any]:
+    """Plot what one limit measured in each run (its *figure*), and the limit's bounds."""
+    results = edge.limit_results(name)
     _, limit = results[0]  # Any run's result serves to describe the limit.
     judged = [(run, result) for run, result in results if result.status != "unknown"]
 
@@ -148,20 +140,20 @@ def _limit_plot(search: SearchResult, name: str) -> dict[str, Any]:
     title = f"{limit.series} on a logarithmic scale" if is_logarithmic else limit.series
     return {
         "name": name,
-        "is_first": name in search.first_broken_limits,
-        "caption": f"{title}; allowed: {describe_bounds(limit)}",
+        "is_first": name in edge.first_broken_limits,
+        "caption": f"{title}; allowed: {limit.bounds}",
         "height": heights,
         "labels": labels,
         "bounds": {bound: format_value(bound, limit.series) for bound in sorted(bounds)},
-        "dots": [(_x_percent(search.axis, run.value), run, result) for run, result in judged],
+        "dots": [(_x_percent(edge.search.axis, run.value), run, result) for run, result in judged],
     }
 
 
 def _heights(
     figures: set[float], bottom: float, top: float, *, is_logarithmic: bool
 ) -> dict[float, float]:
-    """Return the height of `bottom` and of each figure, as a share of the plot's height."""
-    scale = math.log if is_logarithmic else float
+    """Map each figure to its height in the plot, from 0 for `bottom` to 1 for `top`."""
+    scale = math.log if is_logarithmic else float  # `float` leaves a figure as it is.
     span = scale(top) - scale(bottom) or 1  # A flat plot must not divide by zero.
     return {figure: (scale(figure) - scale(bottom)) / span for figure in (bottom, *figures)}
 

@@ -12,7 +12,8 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and, long_duration, number
 from lab.experiments.real_time import REAL_TIME_PREFIX
 from lab.logs.table import SHIPPERS
-from lab.studies.edge.result import BACKLOG_FIELD, NODES_LOST_LINK, SearchResult, Trial
+from lab.studies.edge.edges import NodeEdge
+from lab.studies.edge.result import BACKLOG_FIELD, Grade, SearchResult, Trial
 
 SHIPPER_SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
 """The harmful end is the longest outage that can be repeated in real time."""
@@ -41,13 +42,8 @@ def shipper_settings(shipper: str | None, values: Sequence[str], version: str) -
     ]
 
 
-def lines_lost(run: Trial) -> int | None:
-    """Return the lines that the run's shipper lost, not counting those of evicted pods.
-
-    The result is None if no shipper was measured from outside.
-    """
-    if not run.verdict.shippers:
-        return None
+def lines_lost(run: Trial) -> int:
+    """Return the lines that the run's measured shipper lost, without those of evicted pods."""
     shipper = run.verdict.shippers[0]
     # A stuck shipper has stopped delivering, so the lines that it still holds also count as lost.
     return shipper.missing_by_shipper if shipper.stuck else shipper.lost - shipper.evicted
@@ -75,11 +71,12 @@ def shipper_sentences(search: SearchResult) -> Iterator[str]:
 
 def _latest_measured_runs_at_edge(search: SearchResult) -> list[Trial]:
     """Return the latest conclusive run that measured a shipper, for each side of the edge."""
+    edge = NodeEdge(search)
     latest_by_value = {}
     for run in search.runs:
-        if run.link_fired(NODES_LOST_LINK) is not None and run.verdict.shippers:
+        if edge.grade(run) is not Grade.UNKNOWN and run.verdict.shippers:
             latest_by_value[run.value] = run
-    return [latest_by_value[value] for value in search.sides_of_edge if value in latest_by_value]
+    return [latest_by_value[value] for value in edge.sides if value in latest_by_value]
 
 
 def _describe_loss(search: SearchResult, run: Trial) -> str:

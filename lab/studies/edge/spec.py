@@ -30,6 +30,9 @@ from lab.studies.sweep.plan import (
 LIMIT_RUNS_MAX = 7
 """A search for a broken limit has this many runs; with runs of 200 s it ends within 25 minutes."""
 
+RUN_NAME_GLOB = "[0-9]*-*"
+"""This matches the name under which a run is stored, such as `03-rsyslog-120`."""
+
 
 @dataclass(frozen=True, slots=True)
 class SearchSpec:
@@ -42,8 +45,7 @@ class SearchSpec:
         axis: the range of values.
         is_integer: whether the field takes only whole numbers.
         at_least: the value that must be harmless, if the user gave one.
-        by_limits: whether the limits alone decide the verdict in every arm, so that the search
-            looks only for a broken limit.
+        limits_only: whether the limits alone decide the verdict, so that lost nodes are ignored.
         has_limits: whether any arm has limits.
     """
 
@@ -52,7 +54,7 @@ class SearchSpec:
     axis: SearchAxis
     is_integer: bool = False
     at_least: float | None = None
-    by_limits: bool = False
+    limits_only: bool = False
     has_limits: bool = False
 
     @classmethod
@@ -81,7 +83,7 @@ class SearchSpec:
         spec = replace(
             spec,
             is_integer=isinstance(field_value(experiments[0].model_dump(), field), int),
-            by_limits=all(experiment.expected.limits_only for experiment in experiments),
+            limits_only=all(experiment.expected.limits_only for experiment in experiments),
             has_limits=any(experiment.limits for experiment in experiments),
         )
         if at_least is None:
@@ -99,8 +101,8 @@ class SearchSpec:
 
     @property
     def runs_max(self) -> int:
-        """Return the most conclusive runs that an arm is planned to take on containers."""
-        runs = 0 if self.by_limits else RUNS_MAX
+        """Return how many runs one arm can take on containers, not counting unknown ones."""
+        runs = 0 if self.limits_only else RUNS_MAX
         if self.has_limits:
             runs += LIMIT_RUNS_MAX
             if self.at_least is not None:
@@ -115,16 +117,20 @@ class SearchSpec:
         return round(value) if self.is_integer else float(f"{value:.3g}")
 
     def planned_run(self, arm: Variant, number: int, value: float) -> PlannedRun:
-        """Return the arm's run with this number and this value of the varied field."""
+        """Return the arm's run with this value, named like `rsyslog, outage_s=120, run 3`."""
         varied_setting = f"{self.field}={value:g}"
         settings = (*arm.settings, *self._pause_settings(arm, value), varied_setting)
         # The value is part of the variant's name, and thus of the name of the run's folder.
-        variant = Variant((), arm=f"{arm.title} {value:g}".strip(), changes=settings)
+        variant = Variant(varied=(), arm=f"{arm.title} {value:g}".strip(), changes=settings)
 
         name = f"{varied_setting}, run {number}"
         if arm.title:
             name = f"{arm.title}, {name}"
         return PlannedRun(number, variant, name)
+
+    def is_run_of(self, arm: Variant, name: str, value: float) -> bool:
+        """Return whether the arm would have stored a run with this value under this name."""
+        return self.planned_run(arm, run_number(name), value).folder == name
 
     def varied_value(self, settings: Sequence[str]) -> float | None:
         """Return the value that a run's settings give to the varied field, if they set it."""
@@ -157,8 +163,9 @@ class SearchSpec:
     def _pause_settings(self, arm: Variant, backlog_s: float) -> list[str]:
         """Return the setting that makes Kafka's pause fit a varied backlog, if one is needed.
 
-        To save time, the pods write the logs of an outage of `backlog_s` during a shorter pause.
-        That pause must be long enough for them. A pause that the user has chosen stays.
+        To save time, Kafka pauses only briefly, while the pods write as many logs as in an outage
+        of `backlog_s`. An hour of logs needs a longer pause, so the result is `["outage_s=189"]`
+        for `cascade`. A pause that the user has set is never changed.
         """
         if self.field != BACKLOG_FIELD:
             return []
@@ -174,6 +181,11 @@ class SearchSpec:
         usual_pause_s = outage.heal_at_s - outage.inject_at_s
         pause_s = max(shortest_pause_s(backlog_s), min(backlog_s, usual_pause_s))
         return [f"outage_s={outage.inject_at_s + pause_s:g}"]
+
+
+def run_number(name: str) -> int:
+    """Return 3 for the run that is stored as `03-rsyslog-120`."""
+    return int(name.partition("-")[0])
 
 
 def field_value(experiment: dict[str, Any], field: str) -> float:

@@ -6,7 +6,7 @@ verdict and the digest of its history, such as `01-rsyslog.json`. `lab run --wor
 same settings and seed creates the complete run.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from functools import partial
 from pathlib import Path
 
@@ -32,64 +32,118 @@ TIMEOUT_S = 86_400.0
 """A day is enough for any sweep that people wait for, and the same command continues after it."""
 
 RETRY_SEED_OFFSET = 1_000_000
-"""The same seed gives the same verdict, so a retry gets a seed that no round uses."""
+"""The same seed gives the same verdict, so the retries of seed 7 get 1,000,007 and 2,000,007."""
 
 FIRST_BATCH_ROUNDS = 5
 """A sweep that may stop early checks after this many rounds, and then after twice as many each
 time. Such batches keep all cores busy."""
 
-Failures = dict[PlannedRun, str]
-"""The error message of each run that could not be simulated."""
 
+class SimulatedSweep:
+    """Simulates `rounds` rounds of the study's variants. Call `run` only once.
 
-def run_sweep(
-    study: Study,
-    rounds: int,
-    console: LabConsole,
-    scheduler: str | None,
-    *,
-    stop_early: bool = False,
-) -> int:
-    """Simulate the missing runs, write the results, and return how many runs stay unknown.
-
-    `scheduler` is the address of a Dask scheduler, or None for the cores of this machine. With
-    `stop_early`, the sweep ends once the runs have decided between the variants.
-
-    Raises:
-        Aborted: some runs failed, or the time is up; the others are kept.
-        LabError: the Dask cluster cannot be used.
+    `scheduler` is the address of a Dask scheduler, or None for the cores of this machine.
     """
-    round_numbers = range(1, rounds + 1)
-    runs = [
-        PlannedRun(number, variant) for number in round_numbers for variant in study.experiments
-    ]
-    if scheduler is None and any(_experiment_for_next_attempt(study, run) for run in runs):
-        ensure_compiled(console)
 
-    # Each batch includes the rounds of the batch before it, whose runs are not simulated again.
-    failures: Failures = {}
-    last_round = min(FIRST_BATCH_ROUNDS, rounds) if stop_early else rounds
-    try:
-        while True:
-            batch = [run for run in runs if run.round <= last_round]
-            _simulate_missing(study, batch, failures, console, scheduler)
-            if last_round >= rounds:
-                break
-            if Conclusion.from_attempts(_stored_attempts(study, runs, failures)).is_decided:
-                console.text(describe_early_stop(last_round, rounds))
-                break
+    def __init__(
+        self, study: Study, rounds: int, console: LabConsole, scheduler: str | None
+    ) -> None:
+        self._study = study
+        self._rounds = rounds
+        self._console = console
+        self._scheduler = scheduler
+
+        self._all_runs: list[PlannedRun] = []
+        for number in range(1, rounds + 1):
+            self._all_runs += [PlannedRun(number, variant) for variant in study.experiments]
+        self._error_by_run: dict[PlannedRun, str] = {}
+
+    def run(self, *, stop_early: bool = False) -> int:
+        """Simulate the missing runs, write the results, and return how many runs stay unknown.
+
+        With `stop_early`, the sweep ends once the runs have decided between the variants.
+
+        Raises:
+            Aborted: some runs failed, or the time is up; the others are kept.
+            LabError: the Dask cluster cannot be used.
+        """
+        is_local = self._scheduler is None
+        if is_local and any(_next_experiment(self._study, run) for run in self._all_runs):
+            ensure_compiled(self._console)
+
+        try:
+            if stop_early:
+                self._simulate_until_decided()
+            else:
+                self._simulate_up_to(self._rounds)
+        finally:
+            # An interrupted sweep also gets its tables.
+            attempts = self._read_all_attempts()
+            write_results(self._study, attempts)
+
+        self._console.text(*self._error_by_run.values())
+        print_results(self._study, attempts, self._console)
+        if self._error_by_run:
+            cause = f"{len(self._error_by_run)} of {pluralize(len(self._all_runs), 'run')} failed"
+            raise Aborted("finish the sweep", cause, "remove their settings")
+        return _count_unknown_runs(attempts)
+
+    def _simulate_until_decided(self) -> None:
+        last_round = FIRST_BATCH_ROUNDS
+        self._simulate_up_to(last_round)
+        while last_round < self._rounds:
+            if Conclusion.from_attempts(self._read_all_attempts()).is_decided:
+                self._console.text(describe_early_stop(last_round, self._rounds))
+                return
             last_round *= 2
-    finally:
-        # An interrupted sweep also gets its tables.
-        attempts = _stored_attempts(study, runs, failures)
-        write_results(study, attempts)
+            self._simulate_up_to(last_round)
 
-    console.text(*failures.values())
-    print_results(study, attempts, console)
-    if failures:
-        cause = f"{len(failures)} of {pluralize(len(runs), 'run')} failed"
-        raise Aborted("finish the sweep", cause, "remove their settings")
-    return _count_unknown_runs(attempts)
+    def _simulate_up_to(self, last_round: int) -> None:
+        """Simulate the runs up to this round that are missing, and repeat the unknown ones."""
+        runs = [run for run in self._all_runs if run.round <= last_round]
+        for _ in range(RUN_ATTEMPTS_MAX):
+            pending = {}
+            for run in runs:
+                experiment = _next_experiment(self._study, run)
+                if experiment and run not in self._error_by_run:
+                    pending[run] = experiment
+            if not pending:
+                return
+
+            self._study.verify_and_record_inputs()
+            title = f"Simulating {len(pending)} of {pluralize(len(runs), 'run')}"
+            with self._console.step(title, TIMEOUT_S) as step:
+                results = _simulate_in_parallel(self._study.plan, pending, self._scheduler)
+                for done, (run, result) in enumerate(results, start=1):
+                    self._record(run, pending[run].seed, result)
+                    step.set_detail(f"{done} of {len(pending)}")
+
+    def _record(self, run: PlannedRun, seed: int, result: SimulatedRun | LabError) -> None:
+        """Store the result of an attempt, or remember its error, and print one line about it."""
+        if isinstance(result, LabError):
+            settings = ", ".join([*run.variant.settings, f"seed={seed}"])
+            self._error_by_run[run] = f"{settings}: {result}"
+        else:
+            _store_attempt(self._study, run, result)
+
+        latest_attempt = self._read_attempts(run)[-1]
+        self._console.text(latest_attempt.terminal_line(run.variant.title))
+
+    def _read_all_attempts(self) -> AttemptsByVariant:
+        attempts = self._study.empty_attempts()
+        for run in self._all_runs:
+            attempts[run.variant.values] += self._read_attempts(run)
+        return attempts
+
+    def _read_attempts(self, run: PlannedRun) -> list[Attempt]:
+        """Return the stored attempts of a run, and then the one that raised an error, if any."""
+        attempts = _read_stored_attempts(self._study, run)
+        if error := self._error_by_run.get(run):
+            name = f"round {run.round}"
+            source = {"seed": "", "history_sha256": ""}
+            failed = Attempt(name, verdict=None, round=run.round, problem=error, simulation=source)
+            attempts.append(failed)
+        return attempts
 
 
 def simulate_and_store(
@@ -117,39 +171,7 @@ def read_simulated_run(file: Path) -> SimulatedRun | None:
         return None
 
 
-def _simulate_missing(
-    study: Study,
-    runs: Sequence[PlannedRun],
-    failures: Failures,
-    console: LabConsole,
-    scheduler: str | None,
-) -> None:
-    """Simulate the runs that are missing or unknown, and add those that fail to `failures`."""
-    for _ in range(RUN_ATTEMPTS_MAX):
-        pending = {}
-        for run in runs:
-            if run not in failures and (experiment := _experiment_for_next_attempt(study, run)):
-                pending[run] = experiment
-        if not pending:
-            return
-
-        study.verify_and_record_inputs()
-        title = f"Simulating {len(pending)} of {pluralize(len(runs), 'run')}"
-        with console.step(title, TIMEOUT_S) as step:
-            results = _simulate_in_parallel(study.plan, pending, scheduler)
-            for done, (run, result) in enumerate(results, start=1):
-                if isinstance(result, LabError):
-                    settings = ", ".join([*run.variant.settings, f"seed={pending[run].seed}"])
-                    failures[run] = f"{settings}: {result}"
-                else:
-                    _store_attempt(study, run, result)
-
-                latest_attempt = _read_attempts(study, run, failures)[-1]
-                console.text(latest_attempt.terminal_line(run.variant.title))
-                step.set_detail(f"{done} of {len(pending)}")
-
-
-def _experiment_for_next_attempt(study: Study, run: PlannedRun) -> Experiment | None:
+def _next_experiment(study: Study, run: PlannedRun) -> Experiment | None:
     """Return the experiment with the seed of the next attempt, or None if the run needs no more."""
     seed = _first_seed(study, run)
     if latest := read_simulated_run(_latest_attempt_file(study.folder, run)):
@@ -207,42 +229,27 @@ def _write_simulated_run(file: Path, result: SimulatedRun) -> None:
     write_atomically(file, result.model_dump_json(indent=1) + "\n")
 
 
-def _read_attempts(study: Study, run: PlannedRun, failures: Failures) -> list[Attempt]:
+def _read_stored_attempts(study: Study, run: PlannedRun) -> list[Attempt]:
     """Return the attempts of a run, oldest first."""
-    attempts = []
-    if latest := read_simulated_run(_latest_attempt_file(study.folder, run)):
-        # Older versions stored only the latest attempt, whose seed tells how many there were.
-        result_by_seed = {
-            seed: read_simulated_run(_earlier_attempt_file(study, run, seed))
-            for seed in range(_first_seed(study, run), latest.seed, RETRY_SEED_OFFSET)
-        }
-        result_by_seed[latest.seed] = latest
+    latest = read_simulated_run(_latest_attempt_file(study.folder, run))
+    if latest is None:
+        return []
 
-        outage_begin_s = RunPlan(study.experiments[run.variant]).outage
-        sizing = {"steady_end_s": outage_begin_s}
-        for seed, result in result_by_seed.items():
-            verdict = result.verdict if result else None
-            source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
-            attempt = Attempt(f"seed {seed}", verdict, None, sizing, run.round, simulation=source)
-            attempts.append(attempt)
-
-    if run in failures:
-        name = f"round {run.round}"
-        source = {"seed": "", "history_sha256": ""}
-        problem = failures[run]
-        failed = Attempt(name, verdict=None, round=run.round, problem=problem, simulation=source)
-        attempts.append(failed)
-    return attempts
-
-
-def _stored_attempts(
-    study: Study, runs: Sequence[PlannedRun], failures: Failures
-) -> AttemptsByVariant:
-    attempts: dict[tuple[str, ...], list[Attempt]] = {
-        variant.values: [] for variant in study.experiments
+    # Older versions stored only the latest attempt, whose seed tells how many there were.
+    result_by_seed = {
+        seed: read_simulated_run(_earlier_attempt_file(study, run, seed))
+        for seed in range(_first_seed(study, run), latest.seed, RETRY_SEED_OFFSET)
     }
-    for run in runs:
-        attempts[run.variant.values] += _read_attempts(study, run, failures)
+    result_by_seed[latest.seed] = latest
+
+    attempts = []
+    sizing = {"steady_end_s": RunPlan(study.experiments[run.variant]).outage}
+    for seed, result in result_by_seed.items():
+        verdict = result.verdict if result else None
+        source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}
+        attempts.append(
+            Attempt(f"seed {seed}", verdict, sizing=sizing, round=run.round, simulation=source)
+        )
     return attempts
 
 

@@ -210,11 +210,11 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
     store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"recovery_s": 100.0}), LOST)
     store_run(Path("runs/other"), load_experiment("cascade"), LOST)
-    assert test.find_unfixed_run(None) is None
+    assert test.find_control(None) is None
     store_run(Path("runs/good"), test.unfixed, LOST)
-    assert test.find_unfixed_run(None) == Path("runs/good")
+    assert test.find_control(None) == Path("runs/good")
     Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
-    assert test.find_unfixed_run(None) is None
+    assert test.find_control(None) is None
 
 
 @pytest.mark.parametrize(
@@ -255,7 +255,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
         LOST,
     )
     assert (
-        test.find_unfixed_run(None) is None
+        test.find_control(None) is None
     )  # Without a record of corrections, the user chose these values.
     settings = {
         "caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5},
@@ -276,7 +276,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
             )
             + "\n"
         )
-    assert test.find_unfixed_run(None) == Path("runs/adapted")
+    assert test.find_control(None) == Path("runs/adapted")
 
 
 @pytest.mark.parametrize(

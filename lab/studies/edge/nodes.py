@@ -1,0 +1,163 @@
+"""Writes the part of an edge search's answer that says what the nodes survive.
+
+For example: "Your nodes survive Kafka being away for 95 s. With 125 s, [what happened]. The runs
+that lost nodes were [counts]. From 170 s on, the platform does not recover by itself."
+
+A *link* is a numbered step of the cascading failure, which *fires* in a run in which it happens.
+"""
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+
+from lab.checkers.verdict import Verdict
+from lab.core.formatting import join_with_and, long_duration, pluralize
+from lab.report.sweep.proportions import format_count
+from lab.studies.edge.edges import NodeEdge
+from lab.studies.edge.result import (
+    BACKLOG_FIELD,
+    NO_RECOVERY_LINK,
+    NODES_LOST_LINK,
+    Grade,
+    SearchResult,
+)
+from lab.studies.edge.thresholds import loss_threshold, recovery_threshold
+
+KAFKA_AWAY_LINK = 0
+EFFECT_LINKS = range(2, NO_RECOVERY_LINK)
+"""The links before these are the outage and its backlog, which the experiment itself causes."""
+
+
+def node_sentences(search: SearchResult) -> Iterator[str]:
+    """Say what the nodes survive, what happens beyond that, and whether the platform recovers."""
+    edge = NodeEdge(search)
+    node = search.node_noun
+    yield _describe_survival(search, edge.last_safe, edge.first_bad)
+
+    if edge.first_bad is not None:
+        yield _describe_loss(search, edge.first_bad)
+
+    counts = [
+        f"{format_count(*edge.count_losses(value))} with {search.format_value(value)}"
+        for value in edge.sides
+    ]
+    if counts:
+        yield f"The runs that lost {node}s were {join_with_and(counts)}."
+
+    threshold = loss_threshold(search)
+    if threshold and threshold.good_exceptions:
+        values = _list_values(search, threshold.good_exceptions)
+        if len(threshold.good_exceptions) == 1:
+            yield f"That edge is not sharp: no {node} was lost in one run with {values}."
+        else:
+            yield f"That edge is not sharp: no {node} was lost with {values}."
+
+    yield from _recovery_sentences(search)
+
+
+def _describe_survival(search: SearchResult, survived: float | None, lost: float | None) -> str:
+    """Return the first sentence, given the values on both sides of the edge, if they exist."""
+    if search.simulated:
+        nodes = f"The simulated {search.node_noun}s"
+    elif search.on_kind and any(run.verdict.shippers for run in search.runs):
+        nodes = f"The lab's {search.node_noun}s"  # This test promises nothing for the user's nodes.
+    else:
+        nodes = f"Your {search.node_noun}s"
+
+    if survived is not None and lost is not None:
+        return f"{nodes} survive {_describe_stress(search, survived)}."
+    if survived is not None:
+        stress = _describe_stress(search, survived)
+        harshest = "most" if search.axis.is_rising else "least"
+        return f"{nodes} survive {stress}, the {harshest} that was tried."
+    if lost is not None:
+        stress = _describe_stress(search, lost)
+        mildest = "least" if search.axis.is_rising else "most"
+        return f"{nodes} do not even survive {stress}, the {mildest} that was tried."
+
+    if search.simulated:
+        return "No simulated run shows whether nodes are lost."
+    return "No run shows whether nodes are lost."
+
+
+def _describe_stress(search: SearchResult, value: float) -> str:
+    if search.field == BACKLOG_FIELD:
+        return f"Kafka's return with the logs of {long_duration(value)}"
+    if search.field == "outage_s" and any(run.link_fired(KAFKA_AWAY_LINK) for run in search.runs):
+        return f"Kafka being away for {search.format_value(value)}"
+    return f"{search.field} = {search.format_value(value)}"
+
+
+def _describe_loss(search: SearchResult, value: float) -> str:
+    """Say what happened in the first run that lost nodes with this value."""
+    bad_runs = [run for run in search.runs if run.link_fired(NODES_LOST_LINK)]
+    verdict = next(run.verdict for run in bad_runs if run.value == value)
+    setting = search.format_value(value)
+
+    if not search.has_injected_loss:
+        return f"With {setting}, {_describe_path_to_loss(verdict)}."
+
+    count = len(verdict.link(NODES_LOST_LINK).evidence["nodes"])
+    if count == 1:
+        return f"With {setting}, 1 other node was lost after the injected loss."
+    return f"With {setting}, {pluralize(count, 'other node')} were lost after the injected loss."
+
+
+def _describe_path_to_loss(verdict: Verdict) -> str:
+    """Return "[first effect], then [loss of nodes]", or only the loss if that came first."""
+    fired = [link for link in verdict.links if link.status == "fired"]
+    effects = [link for link in fired if link.link in EFFECT_LINKS]
+    earliest = min(effects, key=lambda link: link.fired_at_s or 0.0)
+
+    first_effect = _first_clause(earliest.reason)
+    loss = _first_clause(verdict.link(NODES_LOST_LINK).reason)
+    return loss if first_effect == loss else f"{first_effect}, then {loss}"
+
+
+def _first_clause(reason: str) -> str:
+    """Shorten "1 of 5 nodes became not Ready: worker2" to "1 of 5 nodes became not Ready"."""
+    return re.split("[,:;] ", reason)[0]
+
+
+def _recovery_sentences(search: SearchResult) -> Iterator[str]:
+    threshold = recovery_threshold(search)
+    if threshold is None:
+        return
+    recovered = len(search.link_values(NO_RECOVERY_LINK, Grade.GOOD))
+    stayed_down = len(search.link_values(NO_RECOVERY_LINK, Grade.BAD))
+
+    # If exactly the runs that lost nodes stayed down, a second threshold would add nothing.
+    mirrors_losses = search.outcomes(NO_RECOVERY_LINK) == search.outcomes(NODES_LOST_LINK)
+    if recovered and stayed_down and mirrors_losses:
+        count = format_count(0, stayed_down)
+        yield f"Of the runs that lost nodes, {count} recovered by themselves."
+        return
+
+    if threshold.value is None:
+        count = format_count(recovered, recovered + stayed_down)
+        yield f"The platform recovered by itself in {count} of the runs."
+    else:
+        value = search.format_value(threshold.value)
+        direction = "on" if search.axis.is_rising else "down"
+        yield f"From {value} {direction}, the platform does not recover by itself."
+
+    exceptions = []
+    if values := threshold.bad_exceptions:
+        exceptions.append(f"it did not recover with {_list_values(search, values)}")
+    if values := threshold.good_exceptions:
+        exceptions.append(f"it recovered with {_list_values(search, values)}")
+    if exceptions:
+        yield f"Exceptions: {', and '.join(exceptions)}."
+
+
+def _list_values(search: SearchResult, values: Sequence[float]) -> str:
+    """Return a text such as `95 s and 125 s`, or `95 s (2 runs) and 125 s (1 run)`."""
+    if len(set(values)) == len(values):
+        return join_with_and([search.format_value(value) for value in values])
+
+    # Every value gets its number of runs, because a single number would read as the total.
+    texts = [
+        f"{search.format_value(value)} ({pluralize(count, 'run')})"
+        for value, count in Counter(values).items()
+    ]
+    return join_with_and(texts)
