@@ -39,6 +39,7 @@ DEFAULT_HINTS_INPUT = {
 
 _HOME = "/usr/share/filebeat"
 _DROPPING_PROCESSORS = ("drop_event", "rate_limit")
+_EVENT_FIELD = r"%\{[^}]*\}"  # A topic may contain a field such as %{[kubernetes.namespace]}.
 _TLS_KEYS = ("certificate_authorities", "certificate", "key")
 _IMAGE_BEFORE_9 = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")  # An example is filebeat:8.17.0.
 _FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
@@ -146,9 +147,9 @@ def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
     if hints["enabled"].flag():
         if hints["default_config"]["enabled"].flag(default=True):
             yield _input_for_hints(hints)
-            return
+            return  # Every pod gets this input, so the templates' conditions do not matter.
         if not templates:
-            # A pod's annotation turns this input on, even if it is off by default.
+            # The input is off by default, but a pod's annotation turns it on.
             yield _input_for_hints(hints)
             place = where(hints["default_config"].plain())
             reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
@@ -202,7 +203,7 @@ def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> Non
         follows_links=reader.flag(symlinks, default=kind == "container"),
     )
     patterns = [_expand_builtins(path) for path in listed(settings.get("paths"))]
-    reader.record_file_input(patterns, (), discovery_s, filters)
+    reader.record_file_input(patterns, discovery_s=discovery_s, filters=filters)
 
     for key in settings:
         if key in ("include_lines", "exclude_lines"):
@@ -325,7 +326,7 @@ def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> N
     output = kafka.KafkaOutput(
         place=name,
         brokers=settings.get("hosts"),
-        topics=[kafka.topic_with_wildcards(reader, raw, r"%\{[^}]*\}") for raw in raw_topics],
+        topics=[kafka.topic_with_wildcards(reader, raw, _EVENT_FIELD) for raw in raw_topics],
         user=settings.get("username"),
         password=settings.get("password"),
         acks=settings.get("required_acks", "1"),

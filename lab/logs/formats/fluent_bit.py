@@ -168,7 +168,10 @@ def _read_filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
 
 
 def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodTest:
-    """Return the test for the pods that a grep filter's `regex` and `exclude` rules keep."""
+    """Return the test for the pods that a grep filter keeps.
+
+    Each `regex` or `exclude` rule is a field and a pattern: `$kubernetes['namespace_name'] ^shop$`.
+    """
 
     def tests_of(key: str) -> list[PodTest]:
         rules = map(reader.value, listed(settings.get(key)))

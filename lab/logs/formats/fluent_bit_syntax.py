@@ -44,7 +44,7 @@ def load_sections(syntax: Syntax, name: Any, folder: str) -> Iterator[ParsedSect
 
 def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[ParsedSection]:
     tree = Setting(syntax, file.path).load(yaml_config(file), file.path)
-    syntax.reader.defined.update(section(tree["env"].value))
+    syntax.reader.own_variables.update(section(tree["env"].value))
     for include in tree["includes"]:
         yield from load_sections(syntax, include.value, posixpath.dirname(file.path))
 
@@ -64,7 +64,7 @@ def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[ParsedSe
             parsed += load_sections(syntax, Text(value, line.where), folder)
         elif key.upper() == "@SET":
             name, _, content = value.partition("=")
-            syntax.reader.defined[name.strip()] = Text(content.strip(), line.where)
+            syntax.reader.own_variables[name.strip()] = Text(content.strip(), line.where)
         elif header := re.fullmatch(r"\s*\[(?P<kind>\w+)\](\s*#.*)?", line):
             kind = header["kind"].lower()
             path = _path_in_yaml(kind, file, parsed)

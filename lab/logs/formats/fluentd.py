@@ -41,7 +41,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
     root = parse_config(reader, paths[-1])
     directives = list(root.descendants())
 
-    routes: dict[Directive, str] = {}
+    routes: dict[Directive, str] = {}  # Each <store> of a copy gets the copy's file and line.
     for directive in directives:
         if directive.settings.get("@type") == "copy":
             routes |= dict.fromkeys(directive.children, directive.name.where)
@@ -289,7 +289,8 @@ def _possible_topics(reader: Reader, output: Directive) -> list[Text]:
     """Return the topic that an output names, and `*` if a line can bring its own."""
     settings = output.settings
     raw_topic = settings.get("topic") or settings.get("default_topic")
-    topic = kafka.topic_with_wildcards(reader, raw_topic, r"[$#]\{[^}]*\}")
+    computed_part = r"[$#]\{[^}]*\}"  # This is a placeholder such as ${tag}, or Ruby code.
+    topic = kafka.topic_with_wildcards(reader, raw_topic, computed_part)
     if not topic:
         return [Text("*")]
 

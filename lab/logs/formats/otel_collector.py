@@ -101,7 +101,10 @@ def _load(setting: Setting, file: TextFile) -> None:
 
 
 def _used_components(tree: dict[str, Any], group: str, users: _Pipelines) -> Iterator[_Component]:
-    """Yield each component of a group that these pipelines, or the service, list."""
+    """Yield each component of a group, such as "exporters", that any of the `users` lists.
+
+    The users are pipelines, or for the group "extensions" the section `service`.
+    """
     names = []
     for user in users:
         names += [name for name in listed(user.get(group)) if isinstance(name, str)]
@@ -264,19 +267,25 @@ def _http_output(
 
     authenticator = reader.value(section(settings, "auth").get("authenticator"))
     _apply_authenticator(reader, output, authenticator, section(extensions, authenticator))
+    _apply_timing(reader, output, exporter)
+    return output
 
+
+def _apply_timing(reader: Reader, output: http.HttpOutput, exporter: _Component) -> None:
+    kind, _, settings = exporter
     batch = section(settings, "sending_queue", "batch") or section(settings, "batcher")
     output.flush_s = reader.seconds(batch.get("flush_timeout"), default=0.0)
     output.retry_pause_s = _retry_pause_s(reader, settings)
+
     if kind == "elasticsearch":
         # This exporter has its own retries, and a buffer that older versions flush after 30 s.
         interval = section(settings, "flush").get("interval")
         output.flush_s = output.flush_s or reader.seconds(interval, default=30.0)
         output.retry_pause_s = _elasticsearch_retry_pause_s(reader, section(settings, "retry"))
-    return output
 
 
 def _uses_tls(reader: Reader, tls: dict[str, Any]) -> bool:
+    """Return whether a client uses TLS. A CA turns it on in spite of `insecure: true`."""
     return not reader.flag(tls.get("insecure")) or "ca_file" in tls or "ca_pem" in tls
 
 

@@ -53,40 +53,30 @@ class Variables(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """Says what the outputs of a config can reach.
+    """Says what the outputs of a config can reach."""
 
-    Args:
-        kafka_only: whether the lab runs no other server, as in an experiment.
-        shipper_at: describes another shipper of the input that answers at a host, or returns "".
-    """
-
-    kafka_only: bool = False
+    kafka_only: bool = False  # An experiment runs no other server.
     shipper_at: Callable[[str], str] = lambda _: ""
+    """This describes the user's other shipper that answers at a host, or returns "" for none."""
 
 
 @dataclass(slots=True)
 class Reader:
-    """Reads one config, and collects the parser's findings in `settings`.
+    """Reads one config, and collects the parser's findings in `settings`."""
 
-    Args:
-        variable_pattern, image_files: come from the program's `Format`.
-        defined: the variables that the config sets itself.
-        opened: the files read so far in which the program expands variables.
-        prefers_working_folder: whether `open` tries the working folder before the given folder.
-    """
-
-    variable_pattern: re.Pattern[str]
-    image_files: Sequence[str]
+    variable_pattern: re.Pattern[str]  # This has the groups `name` and `default`, or `file`.
+    image_files: Sequence[str]  # The program's official image contains these files.
     files: Files
     variables: Variables
     arguments: Sequence[str] = ()
     working_folder: str = "/"
     image: str = ""
     surroundings: Surroundings = field(default_factory=Surroundings)
+    prefers_working_folder: bool = False  # The program looks there first for an included file.
+
     settings: Settings = field(default_factory=Settings)
-    defined: dict[str, Any] = field(default_factory=dict, repr=False)
+    own_variables: dict[str, Any] = field(default_factory=dict, repr=False)  # The config sets them.
     opened: list[TextFile] = field(default_factory=list)
-    prefers_working_folder: bool = False
 
     def open(self, name: Any, folder: str = "") -> list[TextFile]:
         """Return the config files that a path or glob pattern names, and add them to `opened`."""
@@ -107,9 +97,14 @@ class Reader:
             path = self._first_existing(self.path(name), path)
 
         files = self.files.find(path)
-        if not files:
-            self._report_missing(name, path)
-        return files
+        if files:
+            return files
+
+        if "*" in path or "?" in path:
+            self._warn_of_unmatched_pattern(name, path)
+        else:
+            self._check_missing_file(name, path)
+        return []
 
     def _first_existing(self, preferred: Text, fallback: Text) -> Text:
         """Choose between two paths. A file that the lab can see wins over one in the image."""
@@ -121,21 +116,24 @@ class Reader:
     def _is_image_file(self, path: str) -> bool:
         return any(fnmatchcase(path, pattern) for pattern in self.image_files)
 
-    def _report_missing(self, name: Any, path: str) -> None:
-        """Refuse a path that matches no file, or warn if the program may start all the same."""
-        is_pattern = "*" in path or "?" in path
-
-        if missing_object := self.files.missing_object(path):
-            cause = f"the input lacks the {missing_object} that is mounted there"
-            advice = f"add the manifest of the {missing_object}: -f FILE"
-            if not is_pattern:
-                raise mistake(name, f"it refers to {path}, but {cause}", advice)
+    def _warn_of_unmatched_pattern(self, name: Any, pattern: str) -> None:
+        """Warn only if a mount is missing, since a program starts if a pattern matches nothing."""
+        if missing_object := self.files.missing_object(pattern):
             place = where(name) or "the arguments"
-            warning = f"No file matches {path} ({place}), because {cause}. To test them, {advice}"
-            self.settings.warnings.append(warning)
+            self.settings.warnings.append(
+                f"No file matches {pattern} ({place}), "
+                f"because the input lacks the {missing_object} that is mounted there. "
+                f"To test them, add the manifest of the {missing_object}: -f FILE"
+            )
 
-        if is_pattern or self._is_image_file(path):
+    def _check_missing_file(self, name: Any, path: str) -> None:
+        """Refuse a file that was not found, unless the container's image may have it."""
+        if missing := self.files.missing_object(path):
+            cause = f"it refers to {path}, but the input lacks the {missing} that is mounted there"
+            raise mistake(name, cause, f"add the manifest of the {missing}: -f FILE")
+        if self._is_image_file(path):
             return
+
         if not self.files.may_be_in_image(path):
             cause = f"it refers to {self.value(name)}, which does not exist"
             raise mistake(name, cause, "add that file, or correct its name")
@@ -162,17 +160,17 @@ class Reader:
 
         if "file" in groups:
             return self.variables.file_content(self.path(Text(groups["file"], where(raw))), role)
-        if "name" not in groups:  # The match is an escaped dollar sign.
+        if "name" not in groups:  # The match is $$, an escaped dollar sign.
             return match[0][1:]
         name = groups["name"]
-        if name not in self.defined:
+        if name not in self.own_variables:
             return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
 
         # In `@SET HOST=${HOST}`, the right side is the container's variable. So the definition is
         # hidden while it is expanded.
-        definition = self.defined.pop(name)
+        definition = self.own_variables.pop(name)
         value = self.value(definition, role)
-        self.defined[name] = definition
+        self.own_variables[name] = definition
         return value
 
     def values(self, raw: Any, role: Role = "") -> list[Text]:

@@ -51,12 +51,12 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
 def _parse(reader: Reader, file: TextFile) -> Iterator[_Statement]:
     """Yield the statements of a file, with those of the included files in their places."""
     line = 1
-    position = 0
+    counted_up_to = 0
     for match in _STATEMENT.finditer(file.text):
         if not match["kind"]:
             continue
-        line += file.text.count("\n", position, match.start())
-        position = match.start()
+        line += file.text.count("\n", counted_up_to, match.start())
+        counted_up_to = match.start()
         statement = _Statement(match["kind"], _parse_parameters(match["body"], file.at(line)))
 
         if statement.kind == "include":

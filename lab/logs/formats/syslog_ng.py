@@ -44,7 +44,7 @@ _COMPUTED_TOPIC_PART = r"\$\{[^}]*\}|\$\(.*\)|\$\w+"  # These are ${HOST}, $(...
 
 @dataclass(slots=True, repr=False)
 class _Call:
-    """Holds `name(values and calls)` or `name id { calls }`. The name has hyphens for `_`."""
+    """Holds `name(values and calls)` or `name id { calls }`. The name a_b is stored as a-b."""
 
     name: Text
     bracket: str = ""
@@ -123,27 +123,36 @@ def _parse(reader: Reader, file: TextFile, root: _Call) -> None:
 
 def _apply_punctuation(stack: list[_Call], sign: Text, words: list[Text]) -> None:
     """Open a call, close one, or end a statement. `words` came before this bracket or `;`."""
-    parent = stack[-1]
-    if sign in "({" and len(stack) < NESTING_MAX:
-        name = sign
-        if words:
-            # An option is named by the word before it, and a block by its first word.
-            name = words.pop() if sign == "(" else words[0]
-        call = _Call(Text(name.replace("_", "-"), name.where), sign)
-        parent.calls.append(call)
+    current = stack[-1]
+    if sign in ("(", "{") and len(stack) < NESTING_MAX:
+        call = _start_call(current, sign, words)
+        current.calls.append(call)
         stack.append(call)
-    elif len(stack) > 1 and parent.bracket == _OPENING_BRACKETS.get(sign):
+        return
+
+    current.values += words
+    if len(stack) > 1 and current.bracket == _OPENING_BRACKETS.get(sign):
         stack.pop()
     elif sign != ";":
         cause = f"the {sign} does not match the bracket that is open"
         raise mistake(sign, cause, "correct the brackets")
-    parent.values += words
+
+
+def _start_call(parent: _Call, bracket: Text, words: list[Text]) -> _Call:
+    """Return the call that a bracket opens, and give the words that are left to its parent."""
+    if bracket == "(" and words:  # In `file("/a.log" flags(`, the last word is the name.
+        *values, name = words
+    else:  # In `destination d_logs {`, the first word is the name.
+        values = words
+        name = words[0] if words else bracket
+    parent.values += values
+    return _Call(Text(name.replace("_", "-"), name.where), bracket)
 
 
 def _define_or_include(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
     """Apply `@define NAME "value"` or `@include "path"`. `line` is the text after the @."""
     if define := re.match(r"define\s+(?P<name>[\w-]+)\s+\"?(?P<value>[^\"]*)", line):
-        reader.defined[define["name"]] = Text(define["value"].strip(), line.where)
+        reader.own_variables[define["name"]] = Text(define["value"].strip(), line.where)
         return
 
     # The SCL is syslog-ng's own library of drivers.

@@ -44,8 +44,8 @@ _CHANGES_LABELS = re.compile(
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
     tree = load_config(reader, paths)
-    readers = {"sinks": _read_sink, "sources": _read_source, "transforms": _read_transform}
-    for group, read_component in readers.items():
+    read_by_group = {"sinks": _read_sink, "sources": _read_source, "transforms": _read_transform}
+    for group, read_component in read_by_group.items():
         for name, settings in section(tree, group).items():
             kind = reader.value(section(settings).get("type"))
             if not kind:
@@ -64,6 +64,7 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
 
 
 def _route(inputs: Sequence[str]) -> str:
+    """Return "audit,parse" for a sink with `inputs: [parse, audit]`."""
     return ",".join(sorted(inputs))
 
 
@@ -178,14 +179,10 @@ def _scripts(reader: Reader, settings: dict[str, Any]) -> list[str]:
 def _read_transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
     scripts = _scripts(reader, settings)
     code = "\n".join(scripts)
-    if kind == "remap":
-        can_drop = bool(re.search(r"\babort\b", code)) or reader.flag(settings.get("drop_on_error"))
-    else:
-        can_drop = kind in _DROPPING_TRANSFORMS
-    if not can_drop:
+    if not _can_drop_lines(reader, kind, settings, code):
         return
 
-    raw_condition = settings.get("condition")
+    raw_condition = settings.get("condition")  # It is VRL code, or a mapping with that in `source`.
     condition = reader.value(section(raw_condition).get("source") or raw_condition)
     keeps = None
     if kind == "filter":
@@ -201,6 +198,12 @@ def _read_transform(reader: Reader, kind: Text, settings: dict[str, Any]) -> Non
         lines = reader.number(settings.get("threshold"), default=0.0)
         window_s = reader.seconds(settings.get("window_secs"), default=0.0)
         reader.settings.add_rate_limit(lines, window_s)
+
+
+def _can_drop_lines(reader: Reader, kind: str, settings: dict[str, Any], code: str) -> bool:
+    if kind == "remap":
+        return bool(re.search(r"\babort\b", code)) or reader.flag(settings.get("drop_on_error"))
+    return kind in _DROPPING_TRANSFORMS
 
 
 def _read_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> None:
@@ -264,10 +267,11 @@ def _read_kafka_sink(reader: Reader, kind: Text, settings: dict[str, Any]) -> No
     _refuse_secret_backends(settings)
     sasl = section(settings, "sasl")
     tls = section(settings, "tls")
+    computed_part = r"\{\{.*?\}\}|%\w"  # A topic may have a template, {{ app }}, or a date, %Y.
     output = kafka.KafkaOutput(
         place=kind,
         brokers=settings.get("bootstrap_servers"),
-        topics=[kafka.topic_with_wildcards(reader, settings.get("topic"), r"\{\{.*?\}\}|%\w")],
+        topics=[kafka.topic_with_wildcards(reader, settings.get("topic"), computed_part)],
         tls_files=tls_settings(tls, "ca_file", "crt_file", "key_file"),
         user=sasl.get("username"),
         password=sasl.get("password"),

@@ -85,7 +85,7 @@ def _with_depths(words: _Words) -> Iterator[tuple[str, int]]:
 
 
 def _statements(block: _Words) -> list[list[str]]:
-    """Split a block into its statements, which have no line breaks outside of brackets."""
+    """Split a block at each `;` or line break that is outside of brackets and ends a statement."""
     statements: list[list[str]] = [[]]
     for word, depth in _with_depths(block):
         # An `else` at the start of a line continues the previous statement.

@@ -96,17 +96,7 @@ def _frontend_lines(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
     yield f"frontend port{frontend.port}"
     yield _bind_line(plan.layout, frontend, offers_http2=is_otlp)
     yield from _log_lines(plan.layout, frontend)
-
-    # The maps have lines such as "10.244.1.0/24 worker" and "worker 503".
-    nodes_map = f"{plan.layout.config}/{_NODES_MAP}"
-    faults_map = f"{plan.layout.config}/{FAULTS_MAP}"
-    yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"
-    yield f"http-request set-var(txn.fault) var(txn.node),map({faults_map},{NO_FAULT})"
-    if frontend.address.login:
-        # Splunk's health check needs no token.
-        yield _login_check(*frontend.address.login, exempts_get=kind == "splunk")
-    if kind == "otlp-grpc":
-        yield from _grpc_size_check()
+    yield from _fault_lines(plan.layout, frontend, kind)
 
     yield f"http-request set-header {OUTPUT_HEADER} {number}"
     yield f"http-request set-header {NODE_HEADER} %[var(txn.node)]"
@@ -150,6 +140,21 @@ def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
     yield f'error-log-format "{number} - - a connection brought no valid HTTP request; {hint}"'
     yield f'log-format "{number} %[var(txn.node)] %[var(txn.grpc)] {description}"'
     yield "http-request set-log-level silent"
+
+
+def _fault_lines(layout: Layout, frontend: Frontend, kind: str) -> Iterator[str]:
+    """Set txn.node to the sending node, and txn.fault to the way to reject the request, if any."""
+    # The maps have lines such as "10.244.1.0/24 worker" and "worker 503".
+    nodes_map = f"{layout.config}/{_NODES_MAP}"
+    faults_map = f"{layout.config}/{FAULTS_MAP}"
+    yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"
+    yield f"http-request set-var(txn.fault) var(txn.node),map({faults_map},{NO_FAULT})"
+
+    if frontend.address.login:
+        # Splunk's health check needs no token.
+        yield _login_check(*frontend.address.login, exempts_get=kind == "splunk")
+    if kind == "otlp-grpc":
+        yield from _grpc_size_check()
 
 
 def _login_check(header: str, value: str, *, exempts_get: bool) -> str:

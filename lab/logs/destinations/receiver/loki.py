@@ -92,8 +92,8 @@ class Loki:
         with self._lock:
             now_s = self._now_s()
             valid_streams, errors = _validate(streams, now_s)
-            size = sum(map(_size_bytes, valid_streams))
-            if refusal := self._charge_or_refuse(request.node, size, now_s):
+            size_bytes = sum(map(_size_bytes, valid_streams))
+            if refusal := self._charge_or_refuse(request.node, size_bytes, now_s):
                 return refusal
             answer = self._store(valid_streams, errors)
 
