@@ -21,7 +21,8 @@ _HEADER = re.compile(r"(?P<indent>\s*)\[(?P<kind>\w+)\]\s*(?:#.*)?")
 _SETTING = re.compile(
     r"(?P<indent>\s*)(?P<key>(?:\{\{.*?\}\}|\S)+)(?P<gap>\s*)(?P<value>.*?)(?P<trailing>\s*)"
 )
-_TEMPLATE_BLOCK = re.compile(r"\{\{-?\s*(if|range|with|define|block|end)\b")
+"""A key ends at the first space, unless that space is inside a template's `{{ ... }}`."""
+BLOCK_KEYWORD = re.compile(r"\{\{-?\s*(if|range|with|define|block|end)\b")
 _BOOLEAN_WORDS = {True: ("on", "true", "yes"), False: ("off", "false", "no")}
 """Fluent Bit accepts all these words. The lab writes the first of each group."""
 
@@ -30,7 +31,8 @@ _BOOLEAN_WORDS = {True: ("on", "true", "yes"), False: ("off", "false", "no")}
 class SettingLine:
     """Holds the line of one setting, which reads `indent + key + gap + value + trailing`.
 
-    A setting is *conditional* if a template can leave it out of its section.
+    `is_conditional` says that the line is inside a template block, such as `{{ if }}`, that starts
+    below the section's header. The rendered section may therefore lack it.
     """
 
     line_index: int
@@ -139,7 +141,10 @@ def read_sections(lines: list[str]) -> list[Section]:
 
 
 def merged_settings(sections: list[Section]) -> dict[str, Any]:
-    """Return the text of each key. A key that is repeated, in any letter case, has a list."""
+    """Return the text of each key. A key that is repeated, in any letter case, has a list.
+
+    The lines `Name modify`, `Add a` and `add b` give `{"Name": "modify", "Add": ["a", "b"]}`.
+    """
     settings_by_key: dict[str, list[SettingLine]] = {}
     for section in sections:
         for setting in section.settings:
@@ -158,13 +163,22 @@ def _statements(lines: list[str]) -> Iterator[_Statement]:
     is_inside_action = False
     for index, line in enumerate(lines):
         content = line.lstrip()
-        belongs_to_template = is_inside_action or content.startswith("{{")
-        if content and not belongs_to_template and not content.startswith("#"):
+        if is_inside_action or content.startswith("{{"):
+            is_inside_action = _leaves_action_open(line)
+        elif content and not content.startswith("#"):
             yield _Statement(index, depth, line)
 
-        depth += sum(-1 if word == "end" else 1 for word in _TEMPLATE_BLOCK.findall(line))
+        depth += block_depth_change(line)
 
-        # An action may span several lines.
-        if belongs_to_template:
-            opens_action = line.rfind("{{") > line.rfind("}}")
-            is_inside_action = opens_action or (is_inside_action and "}}" not in line)
+
+def _leaves_action_open(line: str) -> bool:
+    """Return whether a line that starts or continues a `{{` ends before the matching `}}`."""
+    return "}}" not in line or line.rfind("{{") > line.rfind("}}")
+
+
+def block_depth_change(line: str) -> int:
+    """Return 1 for a template's `{{ if .tls }}`, -1 for `{{ end }}`, and 0 for a line with both."""
+    keywords = BLOCK_KEYWORD.findall(line)
+    closed = keywords.count("end")
+    opened = len(keywords) - closed
+    return opened - closed

@@ -1,12 +1,12 @@
 """Parses and edits the config file of a shipper, in the syntax that the file has.
 
 The Collector and Filebeat use plain YAML. Fluent Bit has its classic syntax, and a YAML form in
-which one setting has many spellings: `read_from_head: on` means the same as `readFromHead: true`.
-An edit of that form keeps the file's spelling. To do so, it looks at the file twice: as *texts*,
-where each scalar is a string as Fluent Bit sees it, and *typed*, as the YAML editor sees it.
+which a setting has many spellings. An edit of that form keeps the file's spelling: setting
+`read_from_head` to True leaves the line `readFromHead: yes` as it is.
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from lab.logs.formats.fluent_bit import FLUENT_BIT, snake_case
@@ -21,8 +21,24 @@ from lab.shippers.fixes.text.classic_sections import (
 )
 from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.line_ends import to_unix
-from lab.shippers.fixes.text.trees import has_key, plain_copy, value_at
+from lab.shippers.fixes.text.trees import plain_copy, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class _Written:
+    """Holds a part of Fluent Bit's YAML config in two readings. Both are None if it is missing.
+
+    Args:
+        texts: as Fluent Bit reads it, with every scalar a string: `{"flush": "5"}`.
+        typed: as the YAML editor reads it: `{"flush": 5}`.
+    """
+
+    texts: Any = None
+    typed: Any = None
+
+    def child(self, key: str | int) -> "_Written":
+        return _Written(value_at(self.texts, (key,)), value_at(self.typed, (key,)))
 
 
 def parse_config(program: str, text: str) -> dict[str, Any]:
@@ -72,33 +88,33 @@ def _parse_as_texts(text: str) -> Any:
 
 
 def _edit_fluent_bit_yaml(text: str, edit: ConfigEdit) -> str:
-    all_texts = _parse_as_texts(text)
+    old = _Written(_parse_as_texts(text), parse_yaml(text))
     path: KeyPath = ()
     for key in edit.path:
-        path = (*path, _key_as_written(value_at(all_texts, path), key))
+        written_key = _key_as_written(old.texts, key)
+        path = (*path, written_key)
+        old = old.child(written_key)
 
     value = plain_copy(edit.value)
-    old_texts = value_at(all_texts, path)
-    old_typed = value_at(parse_yaml(text), path)
     if edit.action in ("set", "remove"):
-        return edit_yaml(text, edit.action, path, _value_as_written(value, old_texts, old_typed))
+        return edit_yaml(text, edit.action, path, _value_as_written(value, old))
 
-    # A single value counts as a list of one item, like a key with one line in the classic syntax.
-    is_list = isinstance(old_typed, list)
-    old_items = zip(listed(old_typed), listed(old_texts), strict=True)
+    # A single value acts as a list of one item, like a key with one line in the classic syntax.
+    is_list = isinstance(old.typed, list)
+    old_items = zip(listed(old.typed), listed(old.texts), strict=True)
     other_items = [typed for typed, texts in old_items if not _has_meaning(texts, value)]
-    is_listed = len(other_items) < len(listed(old_typed))
+    is_listed = len(other_items) < len(listed(old.typed))
 
     if edit.action == "append" and not is_listed:
-        items = old_typed if is_list else listed(old_texts)
-        return edit_yaml(text, "set", path, [*items, _value_as_written(value, None, None)])
+        items = old.typed if is_list else listed(old.texts)
+        return edit_yaml(text, "set", path, [*items, _value_as_written(value, _Written())])
     if edit.action == "drop" and is_listed:
         return edit_yaml(text, "set" if is_list else "remove", path, other_items)
     return text
 
 
 def _key_as_written(tree: Any, key: str | int) -> str | int:
-    """Return a key as a mapping spells it. Fluent Bit accepts any letter case, and camel case."""
+    """Return a key as a mapping spells it, such as "readFromHead" for "read_from_head"."""
     if isinstance(key, int) or not isinstance(tree, dict) or key in tree:
         return key
     for name in reversed(tree):
@@ -125,34 +141,29 @@ def _has_meaning(texts: Any, value: Any) -> bool:
     return texts is None and value is None
 
 
-def _value_as_written(value: Any, old_texts: Any, old_typed: Any) -> Any:
+def _value_as_written(value: Any, old: _Written) -> Any:
     """Return a new value in which the parts that the file already has keep their spelling."""
-    if _has_meaning(old_texts, value):
-        return old_typed
+    if _has_meaning(old.texts, value):
+        return old.typed
 
     if isinstance(value, dict):
-        return {
-            key: _value_as_written(item, value_at(old_texts, (key,)), value_at(old_typed, (key,)))
-            for key, item in _with_keys_as_written(old_texts, value).items()
-        }
+        mapping = _with_keys_as_written(old.texts, value)
+        return {key: _value_as_written(item, old.child(key)) for key, item in mapping.items()}
     if isinstance(value, list):
-        return _list_as_written(value, old_texts, old_typed)
+        return [
+            _value_as_written(item, _old_item(old, item, index)) for index, item in enumerate(value)
+        ]
 
-    # The YAML editor would see no change in an equal typed value, but Fluent Bit reads another.
-    differs_only_as_text = value is not None and value == old_typed
+    # If the file has `0x10`, the YAML editor sees no change in a new 16, but Fluent Bit does.
+    differs_only_as_text = value is not None and value == old.typed
     if isinstance(value, bool) or differs_only_as_text:
         return scalar_text(value)
     return value
 
 
-def _list_as_written(items: list[Any], old_texts: Any, old_typed: Any) -> list[Any]:
-    """Spell each item like the old item with its meaning, or else like the one at its index."""
-    written = []
-    for index, item in enumerate(items):
-        matches = [_has_meaning(texts, item) for texts in listed(old_texts)]
-        old_index = matches.index(True) if any(matches) else index
-        if has_key(old_texts, old_index):
-            written.append(_value_as_written(item, old_texts[old_index], old_typed[old_index]))
-        else:
-            written.append(_value_as_written(item, None, None))
-    return written
+def _old_item(old_list: _Written, new_item: Any, new_index: int) -> _Written:
+    """Return the old item with the same meaning as a new one, or else the one at its index."""
+    for index, texts in enumerate(listed(old_list.texts)):
+        if _has_meaning(texts, new_item):
+            return old_list.child(index)
+    return old_list.child(new_index)

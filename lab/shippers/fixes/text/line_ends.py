@@ -3,6 +3,8 @@
 An editor converts its input with `to_unix`, and its result back with `restore_line_ends`.
 """
 
+import re
+
 from lab.shippers.fixes.text.tree_diff import changed_ranges
 
 BYTE_ORDER_MARK = "\ufeff"
@@ -25,15 +27,16 @@ def restore_line_ends(original: str, edited: str) -> str:
     the more common one.
     """
     mark = byte_order_mark_of(original)
-    windows_ends = original.count("\r\n")
-    all_ends = original.count("\n")
-    usual_end = "\r\n" if 2 * windows_ends > all_ends else "\n"
-    if windows_ends in (0, all_ends):
+    windows_count = original.count("\r\n")
+    unix_count = original.count("\n") - windows_count
+    usual_end = "\r\n" if windows_count > unix_count else "\n"
+    if windows_count == 0 or unix_count == 0:
         return mark + edited.replace("\n", usual_end)
 
-    old_lines = to_unix(original).split("\n")[:-1]
+    # Start from the original's complete lines, with their ends, and replace those that changed.
+    lines = re.findall(r"[^\n]*\n", original.removeprefix(mark))
+    *old_lines, _ = to_unix(original).split("\n")
     *new_lines, unterminated_line = edited.split("\n")
-    lines = [f"{line}\n" for line in original.removeprefix(mark).split("\n")[:-1]]
     for change in reversed(changed_ranges(old_lines, new_lines)):
         lines[change.old] = [line + usual_end for line in new_lines[change.new]]
     return mark + "".join(lines) + unterminated_line

@@ -31,7 +31,11 @@ class ChangedRange:
 
 
 def steps_between(old: Any, new: Any, path: KeyPath = ()) -> Iterator[TreeStep]:
-    """Yield the steps that turn one tree into another, and leave their common parts alone."""
+    """Yield the steps that turn one tree into another, and leave their common parts alone.
+
+    From `{"a": 1, "b": [2]}` to `{"b": [2, 3]}`, they are `insert b[1] 3` and `remove a`. An empty
+    mapping or list is replaced as a whole.
+    """
     if isinstance(old, dict) and isinstance(new, dict) and old:
         yield from _mapping_steps(old, new, path)
     elif isinstance(old, list) and isinstance(new, list) and old:
@@ -60,33 +64,39 @@ def _list_steps(old: list[Any], new: list[Any], path: KeyPath) -> Iterator[TreeS
 
     # Going backwards keeps the indexes of the earlier items valid.
     for change in reversed(changes):
+        old_indexes = range(len(old))[change.old]
         new_items = new[change.new]
-        for index, item in enumerate(new_items, change.old.start):
-            if index < change.old.stop:
-                yield from steps_between(old[index], item, (*path, index))
-            else:
-                yield TreeStep("insert", (*path, index), item)
+        for index, item in zip(old_indexes, new_items, strict=False):
+            yield from steps_between(old[index], item, (*path, index))
 
-        for index in reversed(range(change.old.start + len(new_items), change.old.stop)):
+        extra_items = new_items[len(old_indexes) :]
+        for index, item in enumerate(extra_items, start=change.old.stop):
+            yield TreeStep("insert", (*path, index), item)
+        for index in reversed(old_indexes[len(new_items) :]):
             yield TreeStep("remove", (*path, index))
 
 
 def changed_ranges(old: list[str], new: list[str]) -> list[ChangedRange]:
-    """Return the parts in which two lists of lines differ, from the first to the last."""
-    # The matcher is slow on many equal lines, so it does not get the common head and tail.
-    shorter_length = min(len(old), len(new))
-    head = 0
-    while head < shorter_length and old[head] == new[head]:
-        head += 1
-    tail = 0
-    while head + tail < shorter_length and old[-1 - tail] == new[-1 - tail]:
-        tail += 1
+    """Return the parts in which two lists of lines differ, from the first to the last.
 
+    Between the lines `a b c` and `a x y c`, the part `old[1:2]` became `new[1:3]`.
+    """
+    # The matcher is slow on many equal lines, so it does not get the common head and tail.
+    head = _common_prefix_length(old, new)
+    tail = _common_prefix_length(old[head:][::-1], new[head:][::-1])
     old_middle = old[head : len(old) - tail]
     new_middle = new[head : len(new) - tail]
+
     opcodes = difflib.SequenceMatcher(None, old_middle, new_middle).get_opcodes()
     return [
         ChangedRange(slice(head + start, head + end), slice(head + new_start, head + new_end))
         for tag, start, end, new_start, new_end in opcodes
         if tag != "equal"
     ]
+
+
+def _common_prefix_length(left: list[str], right: list[str]) -> int:
+    for index, (left_line, right_line) in enumerate(zip(left, right, strict=False)):
+        if left_line != right_line:
+            return index
+    return min(len(left), len(right))

@@ -10,7 +10,6 @@ from lab.core.errors import Refused
 from lab.logs.formats.tree import KeyPath
 
 Action = Literal["set", "remove", "append", "drop"]
-"""An edit does one of these things at its path. `ConfigEdit` describes each."""
 
 
 def dotted(path: KeyPath) -> str:
@@ -60,9 +59,14 @@ def value_at(tree: Any, path: KeyPath) -> Any:
 
 
 def edit_tree(tree: Any, action: Action, path: KeyPath, value: Any = None) -> Any:
-    """Return the tree after an edit.
+    """Return the tree after an edit. The given tree is not changed, but may share parts with it.
 
-    The given tree is not changed, and shares its unchanged parts with the result.
+    For the tree `{"a": [1]}` and the path `("a",)`, the actions give:
+
+        set 2       {"a": 2}
+        remove      {}
+        append 2    {"a": [1, 2]}
+        drop 1      {"a": []}
 
     Raises:
         Refused: the path leads through a value of another type, or beyond the end of a list.
@@ -77,13 +81,12 @@ def edit_tree(tree: Any, action: Action, path: KeyPath, value: Any = None) -> An
     if not isinstance(old_value, list | None):
         raise cannot_change(path, "it is not a list", "write it as a list")
     items = old_value or []
-    other_items = [item for item in items if not are_equal(item, value)]
-    is_listed = len(other_items) < len(items)
+    is_listed = any(are_equal(item, value) for item in items)
 
     if action == "append" and not is_listed:
         return _with_value(tree, path, [*items, value])
     if action == "drop" and is_listed:
-        return _with_value(tree, path, other_items)
+        return _with_value(tree, path, [item for item in items if not are_equal(item, value)])
     return tree
 
 

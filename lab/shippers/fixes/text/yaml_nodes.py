@@ -1,9 +1,16 @@
 """Finds where each value of a YAML text starts and ends.
 
 PyYAML's composer cannot tell that, because it replaces an alias by its target. This module
-therefore builds its own tree from the parser's events. A *position* is an index into the text. As
-in the YAML specification, a *flow* collection is one in brackets, a *block* collection is one
-without, and a value's *properties* are its anchor and its tag.
+therefore builds its own tree from the parser's events. A *position* is an index into the text:
+
+    port: &p 8080
+    ^    ^^      ^
+    |    ||      value.end
+    |    |value.start, which includes the *properties*: an anchor or a tag
+    |    indicator_end
+    start
+
+As in the YAML specification, a *flow* collection is in brackets, and a *block* collection is not.
 """
 
 import re
@@ -18,9 +25,10 @@ BLOCK_HEADER = re.compile(r"[|>][-+1-9]*")
 
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _SPACE_AND_COMMENTS = re.compile(r"(?:\s|#.*)*+")
+_PROPERTY = r"[&!][^\s,\[\]{}]*+"  # Such as `&defaults` or `!!str`.
 # Debian 12's Python 3.11.2 keeps the text of a failed last repetition of `(?:...)*+`, so this
 # pattern uses an atomic group.
-_PROPERTIES = re.compile(r"(?>(?:(?:\s|#.*)*+[&!][^\s,\[\]{}]*+)*)")
+_PROPERTIES = re.compile(rf"(?>(?:{_SPACE_AND_COMMENTS.pattern}{_PROPERTY})*)")
 _COLON = re.compile(r"[ \t]*:")
 
 
@@ -52,6 +60,10 @@ class YamlNode:
         return self.start >= self.end
 
     @property
+    def is_flow(self) -> bool:
+        return self.style == "flow"
+
+    @property
     def is_block_collection(self) -> bool:
         return self.kind in ("mapping", "list") and not self.style
 
@@ -59,8 +71,13 @@ class YamlNode:
     def is_block_scalar(self) -> bool:
         return self.style in ("|", ">")
 
+    @property
+    def anchor_prefix(self) -> str:
+        """Return the text that defines the value's anchor, such as "&name ", if it has one."""
+        return f"&{self.anchor} " if self.anchor and self.kind != "alias" else ""
+
     def index_of(self, key: str | int) -> int | None:
-        """Return the index of the entry with this key or index. Of equal keys, the last counts."""
+        """Return the index of the entry with this key or index. Of equal keys, the last wins."""
         if isinstance(key, int):
             return key if key < len(self.entries) else None
         indexes = {entry.key.text: index for index, entry in enumerate(self.entries) if entry.key}
@@ -120,6 +137,11 @@ def line_end(text: str, position: int) -> int:
 def column_of(text: str, position: int) -> int:
     """Return the number of characters before a position in its line."""
     return position - line_start(text, position)
+
+
+def starts_its_line(text: str, position: int) -> bool:
+    """Return whether only indentation precedes a position in its line."""
+    return not text[line_start(text, position) : position].strip()
 
 
 def skip(pattern: re.Pattern[str], text: str, position: int) -> int:
@@ -185,13 +207,22 @@ class _DocumentReader:
         style = "flow" if event.flow_style else ""
         collection = YamlNode("mapping" if is_mapping else "list", start, end, style, anchor=anchor)
         self.anchors[anchor] = collection
+        self._read_entries(collection)
+        return collection
 
+    def _read_entries(self, collection: YamlNode) -> None:
+        """Fill in the entries and the end of a collection."""
         while not isinstance(event := next(self.events), yaml.CollectionEndEvent):
             node = self.read_node(event)
-            entry = self._read_pair(node) if is_mapping else self._list_entry(collection, node)
-            collection.entries.append(entry)
-        collection.end = event.end_mark.index if style else collection.entries[-1].value.end
-        return collection
+            if collection.kind == "mapping":
+                collection.entries.append(self._read_pair(key=node))
+            else:
+                collection.entries.append(self._list_entry(collection, node))
+
+        if collection.is_flow:
+            collection.end = event.end_mark.index
+        else:
+            collection.end = collection.entries[-1].value.end
 
     def _read_pair(self, key: YamlNode) -> YamlEntry:
         colon_end = skip(_COLON, self.text, key.end)
@@ -201,7 +232,7 @@ class _DocumentReader:
         return YamlEntry(key.start, colon_end, key, value)
 
     def _list_entry(self, parent: YamlNode, item: YamlNode) -> YamlEntry:
-        if parent.style == "flow":
+        if parent.is_flow:
             return YamlEntry(item.start, item.start, None, item)
 
         if parent.entries:

@@ -6,7 +6,7 @@ value into text, which `yaml_splices` puts into the document.
 
 import math
 import re
-from collections import Counter
+import statistics
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -17,7 +17,8 @@ from lab.shippers.fixes.text.yaml_nodes import YamlEntry, YamlNode, column_of
 _SAFE_WITHOUT_QUOTES = re.compile(
     r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII
 )
-"""Other texts get quotes, so that no version of YAML reads them as a number, date or alias."""
+"""This matches words such as `tail`, `/var/log/*.log` and `--path.data=/state`. Other texts, such
+as `5s`, get quotes, so that no version of YAML reads them as a number, a date or an alias."""
 _RESERVED_WORDS = {"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
 
 
@@ -59,7 +60,7 @@ def count_final_breaks(value: str) -> int:
 
 
 def chomping_indicator(value: str) -> str:
-    """Return the sign with which a block keeps exactly the final line breaks of this text."""
+    """Return the sign after a block's `|` that keeps exactly the final line breaks of this text."""
     final_breaks = count_final_breaks(value)
     if final_breaks == 0:
         return "-"
@@ -102,30 +103,21 @@ class Style:
     @classmethod
     def detect(cls, text: str, root: YamlNode, *, uses_blocks: bool) -> Self:
         """Return the style that most of a document has."""
-        entries: list[YamlEntry] = []
-        for node in root.walk():
-            if node.is_block_collection:
-                entries += node.entries
+        collections = [node for node in root.walk() if node.is_block_collection]
+        entries = [entry for collection in collections for entry in collection.entries]
 
-        indents: dict[str, Counter[int]] = {"mapping": Counter(), "list": Counter()}
-        item_indents: Counter[int] = Counter()
-        for entry in entries:
-            value = entry.value
-            if entry.key and value.is_block_collection:
-                step = column_of(text, value.entries[0].start) - column_of(text, entry.start)
-                indents[value.kind][step] += 1
-            elif not entry.key and _follows_its_dash(text, entry):
-                item_indents[value.start - entry.start] += 1
+        indent = _most_common(_indents_below_keys(text, entries, "mapping"), default=2)
+        list_indent = _most_common(_indents_below_keys(text, entries, "list"), default=indent)
+        items = [entry for entry in entries if _is_item_beside_dash(text, entry)]
+        item_indent = _most_common([item.value.start - item.start for item in items], default=2)
 
-        indent = _most_common(indents["mapping"], default=2)
         first_key = root.entries[0].key if root.entries else None
-        return cls(
-            indent=indent,
-            list_indent=_most_common(indents["list"], default=indent),
-            item_indent=_most_common(item_indents, default=2),
-            is_json=root.style == "flow" and first_key is not None and first_key.style == '"',
-            uses_blocks=uses_blocks,
-        )
+        is_json = root.is_flow and first_key is not None and first_key.style == '"'
+        return cls(indent, list_indent, item_indent, is_json, uses_blocks)
+
+    def writes_as_block(self, value: Any) -> bool:
+        """Return whether a value becomes a literal block, which starts with `|`."""
+        return self.uses_blocks and fits_block(value) and "\n" in value
 
     def inline(self, value: Any, *, in_flow: bool = False, old_style: str = "") -> str:
         """Return a value on one line. `old_style` is the style of the node that it replaces."""
@@ -140,11 +132,13 @@ class Style:
         return str(yaml.safe_dump(value)).partition("\n")[0]
 
     def _quote_if_needed(self, value: str, old_style: str, *, in_flow: bool) -> str:
-        quote = '"' if self.is_json else old_style
-        if quote not in ("'", '"'):
-            is_safe = _SAFE_WITHOUT_QUOTES.fullmatch(value) and value.lower() not in _RESERVED_WORDS
-            if is_safe and not (in_flow and ":" in value):
-                return value
+        if self.is_json:
+            quote = '"'
+        elif old_style in ("'", '"'):
+            quote = old_style
+        elif _needs_no_quotes(value) and not (in_flow and ":" in value):
+            return value
+        else:
             # Single quotes need no backslashes, which would break {{ include "name" . }}.
             quote = "'" if '"' in value or "\\" in value else '"'
 
@@ -193,7 +187,7 @@ class Style:
             return ["", *self.block_collection(value, column + step)]
 
         space = " " * (self.item_indent - 1) if in_list else " "
-        if self.uses_blocks and fits_block(value) and "\n" in value:
+        if self.writes_as_block(value):
             indent = max(column + self.indent, block_indent_min)
             indent_indicator = str(indent - column) if needs_indent_indicator(value) else ""
             header = f"|{indent_indicator}{chomping_indicator(value)}"
@@ -201,11 +195,24 @@ class Style:
         return [space + self.inline(value)]
 
 
-def _follows_its_dash(text: str, entry: YamlEntry) -> bool:
-    """Return whether an item of a list starts on the line of its dash."""
+def _needs_no_quotes(value: str) -> bool:
+    return bool(_SAFE_WITHOUT_QUOTES.fullmatch(value)) and value.lower() not in _RESERVED_WORDS
+
+
+def _is_item_beside_dash(text: str, entry: YamlEntry) -> bool:
     gap = text[entry.indicator_end : entry.value.start]
-    return not entry.value.is_omitted and not gap.strip(" ")
+    return not entry.key and not entry.value.is_omitted and not gap.strip(" ")
 
 
-def _most_common(counts: Counter[int], *, default: int) -> int:
-    return counts.most_common(1)[0][0] if counts else default
+def _indents_below_keys(text: str, entries: list[YamlEntry], kind: str) -> list[int]:
+    """Return by how many columns each block mapping, or each block list, is indented."""
+    indents = []
+    for entry in entries:
+        value = entry.value
+        if entry.key and value.is_block_collection and value.kind == kind:
+            indents.append(column_of(text, value.entries[0].start) - column_of(text, entry.start))
+    return indents
+
+
+def _most_common(numbers: list[int], *, default: int) -> int:
+    return statistics.mode(numbers) if numbers else default

@@ -1,4 +1,6 @@
-"""Edits a YAML text in place, so that its comments, order, quotes and line ends stay.
+"""Edits a YAML text in place, so that its comments, order, quotes and line ends are kept.
+
+For example, `edit_yaml("size: 1  # in GB", "set", ("size",), 2)` returns `"size: 2  # in GB"`.
 
 An edit is first made on the parsed tree. The difference between the old and the new tree is a list
 of small steps, and each step becomes one splice of the text. A splice can have side effects, for
@@ -27,6 +29,7 @@ from lab.shippers.fixes.text.yaml_nodes import (
     read_roots,
     skip,
 )
+from lab.shippers.fixes.text.yaml_obstacles import explain_failure
 from lab.shippers.fixes.text.yaml_splices import insert_entry, remove_entry, replace_value
 from lab.shippers.fixes.text.yaml_style import Style, has_entries, verbatim_copy, without_chomping
 
@@ -72,7 +75,7 @@ def edit_yaml(
         with suppress(Refused):
             if are_equal(_parse_documents(candidate), intended):
                 return restore_line_ends(text, candidate)
-    raise _explain_failure(unix_text, path, steps, document)
+    raise explain_failure(_read_root(unix_text, document), path, steps)
 
 
 def _parse_documents(text: str) -> list[Any]:
@@ -142,45 +145,43 @@ def _apply_step(text: str, step: TreeStep, document: int, *, uses_blocks: bool) 
         return _replace_root(text, root, step.value, Style(uses_blocks=uses_blocks))
     style = Style.detect(text, root, uses_blocks=uses_blocks)
 
-    # Walk down to the entry's parent. A value on the way that is shared, through a merge key or
-    # an alias, is first replaced by a copy. That moves all positions, so the step starts again.
+    *parent_keys, last_key = step.path
     parent = root
-    indicator_end = None
-    for key in step.path[:-1]:
+    holder = None
+    for key in parent_keys:
+        if unshared := _unshare(text, parent, key, style):
+            # All positions have moved, so start again.
+            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
         index = parent.index_of(key)
         if index is None:
-            inherited = parent.inherited(key)
-            if inherited is None:
-                return text
-            unshared = insert_entry(text, parent, key, verbatim_copy(inherited), style)
-            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
+            return text
+        holder = parent.entries[index]
+        parent = holder.value
 
-        entry = parent.entries[index]
-        if entry.value.target:
-            unshared = replace_value(text, parent, entry, verbatim_copy(entry.value.target), style)
-            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
-        parent = entry.value
-        indicator_end = entry.indicator_end
+    index = parent.index_of(last_key)
+    if step.action == "remove":
+        return text if index is None else remove_entry(text, parent, index, holder)
+    if step.action == "set" and index is not None:
+        return replace_value(text, parent, parent.entries[index], step.value, style)
+    return insert_entry(text, parent, last_key, step.value, style) if parent.entries else text
 
-    return _splice_entry(text, parent, indicator_end, step, style)
+
+def _unshare(text: str, parent: YamlNode, key: str | int, style: Style) -> str | None:
+    """Write out a value that comes from an alias or a merge key, or return None for any other.
+
+    With `a: &x {size: 1}`, the entry `b: *x` becomes a mapping with its own `size: 1`.
+    """
+    index = parent.index_of(key)
+    if index is None:
+        if inherited := parent.inherited(key):
+            return insert_entry(text, parent, key, verbatim_copy(inherited), style)
+    elif aliased := parent.entries[index].value.target:
+        return replace_value(text, parent, parent.entries[index], verbatim_copy(aliased), style)
+    return None
 
 
 def _with_final_break(text: str) -> str:
     return text + "\n" if text and not text.endswith("\n") else text
-
-
-def _splice_entry(
-    text: str, parent: YamlNode, parent_indicator_end: int | None, step: TreeStep, style: Style
-) -> str:
-    key = step.path[-1]
-    index = parent.index_of(key)
-    if step.action == "remove":
-        return text if index is None else remove_entry(text, parent, index, parent_indicator_end)
-    if step.action == "set" and index is not None:
-        return replace_value(text, parent, parent.entries[index], step.value, style)
-    if parent.entries:
-        return insert_entry(text, parent, key, step.value, style)
-    return text
 
 
 def _replace_root(text: str, root: YamlNode | None, value: Any, style: Style) -> str:
@@ -196,49 +197,3 @@ def _replace_root(text: str, root: YamlNode | None, value: Any, style: Style) ->
     comment = text[root.end : end].lstrip()
     head = (text[: root.start] + comment).rstrip(" ")
     return _with_final_break(head) + new_root + text[end:]
-
-
-def _explain_failure(text: str, path: KeyPath, steps: list[TreeStep], document: int) -> Refused:
-    """Return the error for an edit at `path` whose steps did not give the intended tree."""
-    root = _read_root(text, document)
-    if root:
-        shared_ids = {id(node.target) for node in root.walk() if node.target}
-        for step in steps:
-            if error := _find_obstacle(root, step, shared_ids, path):
-                return error
-
-    cause = "the YAML around it has a form that the lab cannot edit without changing another value"
-    return cannot_change(path, cause)
-
-
-def _find_obstacle(
-    root: YamlNode, step: TreeStep, shared_ids: set[int], path: KeyPath
-) -> Refused | None:
-    """Follow a step's path, and look for a merge key, a repeated key or a shared value."""
-    touched = [root]
-    for depth, key in enumerate(step.path, start=1):
-        parent = touched[-1].target or touched[-1]
-        removes_this_key = step.action == "remove" and depth == len(step.path)
-        if removes_this_key and isinstance(key, str) and parent.inherited(key):
-            cause = f"`{key}` comes from a merge key (<<)"
-            return cannot_change(path, cause, "write the merged keys out")
-
-        written_keys = [entry.key.text for entry in parent.entries if entry.key]
-        if isinstance(key, str) and written_keys.count(key) > 1:
-            return cannot_change(path, f"the key `{key}` appears twice", "remove one of them")
-
-        index = parent.index_of(key)
-        if index is None:
-            break
-        touched.append(parent.entries[index].value)
-    else:
-        # The step replaces or removes a value, and with it everything inside.
-        touched += touched[-1].walk()
-
-    for node in touched:
-        if id(node) in shared_ids:
-            cause = (
-                f"the anchor &{node.anchor} shares it with another place, which would change too"
-            )
-            return cannot_change(path, cause, f"replace each *{node.anchor} by a copy of the value")
-    return None
