@@ -25,6 +25,7 @@ _PRINTED_KIND = "CascadeLabValues"
 _PRINTING_TEMPLATE = (
     f"apiVersion: v1\nkind: {_PRINTED_KIND}\nvalues: {{{{ toJson .Values | toJson }}}}\n"
 )
+"""The second `toJson` quotes the JSON, so that it is a single string in the rendered YAML."""
 _CHART_PARTS = ("Chart.yaml", "requirements.yaml", "values.yaml", "templates", "charts")
 
 
@@ -63,18 +64,21 @@ def read_chart_values(release: Release, helm: str) -> ChartValues:
         files = sorted(path for path in chart.glob("**/templates/**/*") if path.is_file())
         templates = "\n".join(file.read_text(encoding="utf-8", errors="replace") for file in files)
 
-        # Templates may change the values while they run, so only the helpers stay.
-        for file in files:
-            if not file.name.startswith("_"):
-                file.unlink()
-        (chart / "templates").mkdir(exist_ok=True)
-        (chart / "templates" / "values.yaml").write_text(_PRINTING_TEMPLATE, encoding="utf-8")
-
+        _replace_templates(chart, files)
         output = render(replace(release, chart=str(chart), repository="", version=""), helm)
         defaults = _read_defaults(chart, release.label)
 
     printed = next(item for item in objects_in(output) if item.get("kind") == _PRINTED_KIND)
     return ChartValues(section(json.loads(printed["values"])), defaults, templates)
+
+
+def _replace_templates(chart: Path, template_files: list[Path]) -> None:
+    # Templates may change the values while they run, so only helpers such as _helpers.tpl stay.
+    for file in template_files:
+        if not file.name.startswith("_"):
+            file.unlink()
+    (chart / "templates").mkdir(exist_ok=True)
+    (chart / "templates" / "values.yaml").write_text(_PRINTING_TEMPLATE, encoding="utf-8")
 
 
 def _read_defaults(chart: Path, label: str) -> dict[str, Any]:

@@ -2,11 +2,11 @@
 
 A *map hook* is a mapping that the chart merges into the config, such as `agent.config`. A *text
 hook* is a text that it prints into one section, such as "extraOutputs". Hooks are usually empty and
-can have any name, so nothing in the values shows where they go.
+can have any name, so the lab puts a different marker into each candidate and renders the chart. If
+`--set agent.config.labmarker0=x` adds the key "labmarker0" to the config, that value is a hook.
 
-The lab therefore adds a different marker to each candidate, renders the chart once, and looks for
-the markers in the config. If that rendering fails or loses a setting, some candidate did not take
-its marker. The candidates are then halved, and each half is tried in the same way.
+If the rendering fails or loses a setting, some candidate cannot take its marker. The candidates are
+then halved, and each half is tried in the same way.
 """
 
 import re
@@ -32,6 +32,7 @@ schema, and cost further renderings."""
 
 _ACTION = re.compile(r"\{\{(.*?)\}\}", re.DOTALL)
 _PASSES_TEXT_ON = re.compile(r"\b(?:n?indent|with|tpl|include|template)\b|:=")
+"""An action such as `{{ .Values.extra | nindent 4 }}` may print a value on another line."""
 _LAST_KEY = re.compile(r'[."](\w+)(?![\w.])')
 """This matches the last key of `.Values.output.extra`, and a key that `index` gets in quotes."""
 
@@ -76,7 +77,7 @@ def find_text_hooks(
 
 
 def _with_marker(chart: ChartValues, path: KeyPath, marker: str) -> str:
-    """Return a value's text with one more line, which is a setting in YAML and in classic files."""
+    """Append the line `labmarker0: x`, which is a setting both in YAML and in a classic config."""
     old_text = value_at(chart.effective, path) or ""
     return "\n".join([*old_text.splitlines(), f"{marker}: x"])
 
@@ -110,14 +111,17 @@ class _MarkerSearch:
         except (Refused, NotExpressible):
             marked = {}
 
-        all_scalars = count_shared_scalars(self.original, self.original)
-        if count_shared_scalars(self.original, marked) == all_scalars:
+        if self._keeps_all_settings(marked):
             return self._hooks_in(marked, paths)
         if len(candidates) == 1:
             return []
 
         middle = len(candidates) // 2
         return self._probe(candidates[:middle]) + self._probe(candidates[middle:])
+
+    def _keeps_all_settings(self, marked: dict[str, Any]) -> bool:
+        scalar_count = count_shared_scalars(self.original, self.original)
+        return count_shared_scalars(self.original, marked) == scalar_count
 
     def _hooks_in(self, marked: dict[str, Any], paths: _PathByMarker) -> list[Hook]:
         hooks = []
@@ -167,7 +171,10 @@ def _text_candidates(chart: ChartValues, config: ShipperConfig) -> list[KeyPath]
 
 
 def _printed_names(templates: str) -> set[str]:
-    """Return the last keys of the values that the templates may print as lines of their own."""
+    """Return the last keys of the values that the templates may print as lines of their own.
+
+    That is "extra" for the line `{{ .Values.output.extra }}`, and nothing for `Port {{ .port }}`.
+    """
     names = set()
     for action in _ACTION.finditer(templates):
         line_start = templates.rfind("\n", 0, action.start()) + 1
@@ -179,7 +186,10 @@ def _printed_names(templates: str) -> set[str]:
 
 
 def _relative_references(chart: ChartValues) -> list[KeyPath]:
-    """Return the values that a template may reach through a map, as in `with .Values.output`."""
+    """Guess the values that a template reaches through a map, by combining all maps and keys.
+
+    For example, `{{ with .Values.output }}{{ .extra }}` gives `("output", "extra")`.
+    """
     names = []
     for action in _ACTION.findall(chart.templates):
         if ".Values." not in action:

@@ -1,9 +1,8 @@
 """Writes a change of a chart's values into the right one of the user's files.
 
 A release gets its values in *layers*, such as values files or the `values` of a HelmRelease. A
-later layer overrides an earlier one, and Helm's --set overrides them all. A change therefore goes
-into the last layer that defines the value. Helm merges mappings but replaces lists, so a change
-within a list that the layer lacks must copy the whole list.
+later layer overrides an earlier one, and Helm's --set overrides them all. With
+`-f base.yaml -f prod.yaml`, a change therefore goes into prod.yaml if both define the value.
 """
 
 import re
@@ -46,16 +45,26 @@ class Layer:
 
 @dataclass(frozen=True, slots=True)
 class ValueChange:
-    """Changes the values that a chart's templates see, with an action of `ConfigEdit`.
+    """Changes one of the values that a chart's templates see, such as `set config.flush` to 1.
 
-    `repeats_template` says that the path names a part of the config that only a template creates,
-    and that other values may turn off.
+    `repeats_template` marks a path into a part of the config that only a template creates. Such a
+    change would bring that part back after another value has turned it off.
     """
 
     action: Action
     path: KeyPath
     value: Any = field(default=None, repr=False)
     repeats_template: bool = False
+
+    @property
+    def outer_path(self) -> KeyPath:
+        """Return the part of the path along which Helm merges layers: `a.b` of `a.b[0].c`."""
+        return tuple(takewhile(lambda key: not isinstance(key, int), self.path))
+
+    @property
+    def path_in_list(self) -> KeyPath:
+        """Return the rest of the path: `[0].c` of `a.b[0].c`."""
+        return self.path[len(self.outer_path) :]
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,8 +89,9 @@ class ReleaseValues:
         set_options: Helm's options for single values, such as `("--set", "a.b=1")`.
         files: the user's other files that may have the config or the pod, such as templates.
         effective: the values that the templates see after the changes so far.
-        map_hooks: returns the chart's map hooks. It is a function because it renders the chart.
-        text_hooks: does the same for the text hooks.
+        changes: the new text of each file that has been changed so far.
+        map_hooks: finds the mappings that the chart merges into the config, which takes renderings.
+        text_hooks: finds the texts that the chart prints into the config, likewise.
         only_map_hooks: whether the config may be edited only through map hooks.
         repeating_files: the files that have got a change with `repeats_template`.
     """
@@ -141,36 +151,45 @@ class ReleaseValues:
         return replace(self, changes=self.changes | {file: text})
 
     def _with_value(self, change: ValueChange) -> Self:
-        # Helm merges only as far as the first list, so that is the value that a layer defines.
-        outer_path = tuple(takewhile(lambda key: not isinstance(key, int), change.path))
-        inner_path = change.path[len(outer_path) :]
-        self._check_set_options(outer_path)
-        defining = [layer for layer in self.layers if has_path(self._content(layer), outer_path)]
-
+        self._check_set_options(change.outer_path)
+        defining = [
+            layer for layer in self.layers if has_path(self._content(layer), change.outer_path)
+        ]
         effective = edit_tree(self.effective, change.action, change.path, change.value)
         values = replace(self, effective=effective)
 
-        if change.action == "remove" and not inner_path:
-            if not defining:
-                raise NotExpressible(f"the chart itself sets {dotted(change.path)}")
-            for layer in defining:
-                values = values._write(layer, change)
-            return values
+        if change.action == "remove" and not change.path_in_list:
+            return values._remove_from(defining, change)
 
-        layer = self._layer_to_change(defining, outer_path)
+        layer = self._layer_to_change(defining, change.outer_path)
         if change.repeats_template and layer.file:
             values = replace(values, repeating_files=self.repeating_files | {layer.file})
+        return values._write(layer, self._change_for(layer, change))
 
-        layer_has_value = value_at(self._content(layer), outer_path) is not None
-        if layer_has_value or (change.action == "set" and not inner_path):
-            return values._write(layer, change)
+    def _remove_from(self, layers: Sequence[Layer], removal: ValueChange) -> Self:
+        if not layers:
+            raise NotExpressible(f"the chart itself sets {dotted(removal.path)}")
+        values = self
+        for layer in layers:
+            values = values._write(layer, removal)
+        return values
 
-        # The layer needs the whole list. The chart's default has the keys in their written order.
-        current = value_at(self.effective, outer_path)
-        default = value_at(self.chart.defaults, outer_path)
+    def _change_for(self, layer: Layer, change: ValueChange) -> ValueChange:
+        """Turn an edit of a list that the layer lacks into a change that sets the whole list.
+
+        Helm replaces lists, so a layer with only the new item would drop the existing ones.
+        """
+        path = change.outer_path
+        edits_list = change.action != "set" or change.path_in_list
+        if not edits_list or value_at(self._content(layer), path) is not None:
+            return change
+
+        # If the two are equal, prefer the default, whose keys are in their written order.
+        current = value_at(self.effective, path)
+        default = value_at(self.chart.defaults, path)
         old_list = default if default == current else current
-        new_list = edit_tree(old_list, change.action, inner_path, change.value)
-        return values._write(layer, ValueChange("set", outer_path, new_list))
+        new_list = edit_tree(old_list, change.action, change.path_in_list, change.value)
+        return ValueChange("set", path, new_list)
 
     def _check_set_options(self, path: KeyPath) -> None:
         """Refuse a path if an option sets the same value, or one above or below it."""

@@ -18,15 +18,17 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.overlay import real_path
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
-from lab.shippers.fixes.charts.template_text import BLOCK_KEYWORD, has_own_text, indent_of
+from lab.shippers.fixes.charts.template_text import has_own_text, indent_of
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import PodEdit
 from lab.shippers.fixes.objects import pod_changes
+from lab.shippers.fixes.text.classic_sections import BLOCK_KEYWORD
 
 RenderWithFile = Callable[[Changes, Path], ShipperConfig]
 """This renders the chart with changes, and with one values file in place of the input's."""
 
 _KEY_OF_LINE = re.compile(r" *([\w./-]+)(?::|\s|$)")
+"""This captures `timeout` in YAML's `timeout: 5s`, and `Flush` in Fluent Bit's `Flush 5`."""
 _VALUES_FILE_PATTERNS = ("*values*.y*ml", "values/*.y*ml", "ci/*.y*ml")
 
 
@@ -39,7 +41,7 @@ def values_files_in(chart: Path | None) -> list[Path]:
 
 
 def given_values_names(source: ShipperInput) -> list[str]:
-    """Return what may name a values file: each entry of -f, and its parts between commas."""
+    """Return the file names that -f may mean: `a,b` is one file, or the two files `a` and `b`."""
     return [name for entry in source.values for name in (entry, *entry.split(","))]
 
 
@@ -66,6 +68,13 @@ def _similar_files_beside(file: Path) -> list[Path]:
 
 def check_branches(changes: Changes) -> None:
     """Refuse a new key in a template if a branch or a loop beside it can set that key too.
+
+    For example, a new `timeout: 1h` would be a duplicate wherever `slow` is set:
+
+        timeout: 1h
+        {{- if .Values.slow }}
+        timeout: 5m
+        {{- end }}
 
     Raises:
         NotExpressible: some values would render the key twice.
@@ -94,26 +103,27 @@ def _changed_indexes(old_lines: list[str], new_lines: list[str]) -> Iterator[int
 def _block_that_may_set(key: str, lines: list[str], key_index: int) -> str | None:
     """Return the opening action, such as `{{ if .Values.tls }}`, of a block that may set a key."""
     indent = indent_of(lines[key_index])
-    same_key = rf"{re.escape(key)}(?::|\s|$)"
-    computed_key = r"\{\{[^}]*\}\}(?::| +\S)"
-    printed_mapping = rf".*toYaml.*\bn?indent {indent}\b"
+    same_key = rf"{re.escape(key)}(?::|\s|$)"  # timeout: 5m
+    computed_key = r"\{\{[^}]*\}\}(?::| +\S)"  # {{ $key }}: {{ $value }}
+    printed_mapping = rf".*toYaml.*\bn?indent {indent}\b"  # {{ toYaml .extra | nindent 4 }}
     may_set_key = re.compile(rf"(?i) {{{indent}}}(?:{same_key}|{computed_key})|{printed_mapping}")
 
     open_blocks: list[str] = []
-    for index in _lines_of_same_group(lines, key_index):
+    for index in _sibling_lines(lines, key_index):
         line = lines[index]
         for keyword in BLOCK_KEYWORD.finditer(line):
             if keyword[1] == "end":
                 open_blocks = open_blocks[:-1]
             else:
-                open_blocks.append(line[keyword.start() :].partition("}}")[0] + "}}")
+                action, _, _ = line[keyword.start() :].partition("}}")
+                open_blocks.append(action + "}}")
 
         if index != key_index and open_blocks and may_set_key.match(line):
             return open_blocks[0]
     return None
 
 
-def _lines_of_same_group(lines: list[str], key_index: int) -> range:
+def _sibling_lines(lines: list[str], key_index: int) -> range:
     """Return the mapping or section around a line, which ends at lines with less indentation."""
     indent = indent_of(lines[key_index])
     start = 0
@@ -129,7 +139,10 @@ def _lines_of_same_group(lines: list[str], key_index: int) -> range:
 def file_without_pod_edits(
     files: Sequence[Path], changes: Changes, edits: Sequence[PodEdit], render: RenderWithFile
 ) -> Path | None:
-    """Return a values file that gets the changed config, but not the pod that this config needs."""
+    """Return a values file with which the chart renders the new config, but not the new pod.
+
+    Such a config could keep its buffer in a folder for which the pod has no volume.
+    """
     if not edits:
         return None
     for file in files:
@@ -153,7 +166,9 @@ def check_values_files(files: Sequence[Path], changes: Changes, render: RenderWi
         NotExpressible: one of the files gave a valid config before, and does not afterwards.
     """
     for file in files:
-        if not _gives_valid_config(render, changes, file) and _gives_valid_config(render, {}, file):
+        if _gives_valid_config(render, changes, file):
+            continue
+        if _gives_valid_config(render, {}, file):
             raise NotExpressible(f"the edited chart gives no valid config with {shown_path(file)}")
 
 

@@ -1,13 +1,14 @@
-"""Proposes how a chart may express a change of the shipper's pod.
+"""Proposes changes of a Helm chart that may produce one change of the shipper's pod.
 
-A *proposal* is a guess, which the caller tests by rendering the chart. Most charts have a value for
-each field of the pod, such as `extraVolumes`, which the lab recognizes by its name. If the chart is
-the user's own, its DaemonSet template can be edited too.
+Most charts have a value for each field of the pod, which the lab recognizes by its name: a new
+entry of `volumes` probably belongs into `extraVolumes`. If the chart is the user's own, its
+DaemonSet template can be edited too. The caller tests each proposal by rendering the chart.
 """
 
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
+from typing import NamedTuple
 
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
@@ -28,6 +29,18 @@ _VALUE_NAME_BY_FIELD = {
 """Charts give names like these, here in lower case, to their values for a field of the pod."""
 _OTHER_CONTAINERS = re.compile(r"(?i)init|sidecar|reload|test|deployment|statefulset")
 _VALUE_PROPOSALS_MAX = 4
+
+
+class _Drawbacks(NamedTuple):
+    """Holds what speaks against a value. As a sort key, earlier fields weigh more."""
+
+    is_for_other_container: bool
+    is_unset: bool
+    is_not_for_additions: bool
+    is_command: bool
+    is_not_set_by_user: bool
+    has_items: bool
+    depth: int
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -55,10 +68,9 @@ class PodProposer:
 
     def _in_values(self, values: ReleaseValues) -> list[Proposal]:
         change = self.change
-        fields = [str(key) for key in change.path if key in _VALUE_NAME_BY_FIELD]
-        if not fields:
+        field = next((str(key) for key in change.path if key in _VALUE_NAME_BY_FIELD), None)
+        if field is None:
             return []
-        field = fields[0]
         keys_in_field = change.path[change.path.index(field) + 1 :]
         field_type = dict if field == "securityContext" else list
 
@@ -67,6 +79,7 @@ class PodProposer:
             current = value_at(values.effective, path)
             is_map_of_variables = field == "env" and isinstance(current, dict)
             if is_map_of_variables and set(change.value) == {"name", "value"}:
+                # The chart takes `NAME: value` in place of a list of entries.
                 variable_path = (*path, change.value["name"])
                 proposals.append([ValueChange("set", variable_path, change.value["value"])])
             elif current is None or isinstance(current, field_type):
@@ -85,20 +98,15 @@ def _values_for_field(field: str, values: ReleaseValues) -> list[KeyPath]:
     return sorted(paths, key=lambda path: _drawbacks(path, values))
 
 
-def _drawbacks(path: KeyPath, values: ReleaseValues) -> tuple[int, ...]:
-    """Return a key that sorts the most likely value first. Earlier entries weigh more."""
+def _drawbacks(path: KeyPath, values: ReleaseValues) -> _Drawbacks:
     name = str(path[-1]).lower()
     current = value_at(values.effective, path)
-
-    is_for_other_container = bool(_OTHER_CONTAINERS.search(dotted(path)))
-    is_meant_for_additions = name.startswith(("extra", "additional", "container"))
-    has_items = isinstance(current, list) and bool(current)
-    return (
-        is_for_other_container,
-        current is None,
-        not is_meant_for_additions,
-        name == "command",
-        not values.is_set_by_user(path),
-        has_items,
-        len(path),
+    return _Drawbacks(
+        is_for_other_container=bool(_OTHER_CONTAINERS.search(dotted(path))),
+        is_unset=current is None,
+        is_not_for_additions=not name.startswith(("extra", "additional", "container")),
+        is_command=name == "command",
+        is_not_set_by_user=not values.is_set_by_user(path),
+        has_items=isinstance(current, list) and bool(current),
+        depth=len(path),
     )

@@ -1,12 +1,13 @@
 """Searches for the changes of a chart's values that render a list of edits.
 
-Each edit becomes a *goal*, which has a series of *proposals* (guessed changes) and a test. A
-round applies the current proposal of every goal, and renders the chart once. Each goal that fails
-its test moves on to its next proposal. If the chart does not render at all, a bisection finds the
-first goal that breaks it. The search ends when all goals are met, or when one has no proposal left.
+Each edit becomes a `Goal`, which has a series of proposals (guessed changes) and a test. A round
+applies the current proposal of every goal, and renders the chart once. Each goal that fails its
+test moves on to its next proposal. If the chart does not render at all, a bisection finds the first
+goal that breaks it. The search ends when all goals are met, or when one has no proposal left.
 """
 
 import bisect
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -31,7 +32,7 @@ Render = Callable[[Changes], ShipperConfig]
 """This renders the input with changes, or raises `Refused`."""
 
 
-@dataclass(frozen=True, slots=True, repr=False)
+@dataclass(frozen=True, slots=True, repr=False, eq=False)
 class Goal:
     """Holds a change that the rendered shipper must have. The most likely proposal comes first."""
 
@@ -46,21 +47,50 @@ def meet_goals(values: ReleaseValues, goals: Sequence[Goal], render: Render) -> 
     Raises:
         NotExpressible: no proposal meets one of the goals.
     """
-    failures = [0] * len(goals)
-    while True:  # Each round uses up a proposal, and `_apply_proposal` raises after the last one.
-        states = [values]
-        for goal, failure_count in zip(goals, failures, strict=True):
-            states.append(_apply_proposal(states[-1], goal, skip=failure_count))
+    failures: Counter[Goal] = Counter()
+    while True:  # Each round uses up a proposal, and `_apply_next_proposal` raises after the last.
+        changed = values
+        values_after = {}
+        for goal in goals:
+            changed = _apply_next_proposal(changed, goal, failures[goal])
+            values_after[goal] = changed
 
-        if rendered := _try_to_render(states[-1], render):
-            failed = [index for index, goal in enumerate(goals) if not goal.is_met(rendered)]
+        if rendered := _try_to_render(changed, render):
+            failed = [goal for goal in goals if not goal.is_met(rendered)]
         else:
-            failed = [_first_breaking_goal(states, render)]
-        if not goals or not failed:
-            return states[-1]
+            failed = [_first_breaking_goal(values_after, render)] if goals else []
+        if not failed:
+            return changed
+        failures.update(failed)
 
-        for index in failed:
-            failures[index] += 1
+
+def _apply_next_proposal(values: ReleaseValues, goal: Goal, failure_count: int) -> ReleaseValues:
+    """Apply a goal's first writable proposal after the `failure_count` that have already failed."""
+    results = []
+    obstacles = []
+    for proposal in _distinct_proposals(goal, values):
+        try:
+            results.append(values.apply(proposal))
+        except NotExpressible as error:
+            obstacles.append(error.reason)
+        except Refused as error:
+            obstacles.append(f"the lab cannot {error.tried} in the values ({error.cause})")
+        if len(results) > failure_count:
+            return results[failure_count]
+
+    if obstacles:
+        raise NotExpressible(obstacles[0])
+    raise NotExpressible(f"no value of the chart changes {goal.title}")
+
+
+def _distinct_proposals(goal: Goal, values: ReleaseValues) -> Iterator[Proposal]:
+    seen = []
+    # The proposals end with an error if the remaining texts lack the lines, or are not plain YAML.
+    with suppress(NotExpressible, Refused):
+        for proposal in goal.proposals(values):
+            if proposal not in seen:
+                seen.append(proposal)
+                yield proposal
 
 
 def _try_to_render(values: ReleaseValues, render: Render) -> ShipperConfig | None:
@@ -70,42 +100,14 @@ def _try_to_render(values: ReleaseValues, render: Render) -> ShipperConfig | Non
         return None
 
 
-def _first_breaking_goal(states: list[ReleaseValues], render: Render) -> int:
-    """Return the index of the goal that breaks the chart, given the state before and after each."""
+def _first_breaking_goal(values_after: dict[Goal, ReleaseValues], render: Render) -> Goal:
+    """Return the first goal after which the chart fails to render, as it does after the last."""
 
-    def is_broken(state: ReleaseValues) -> bool:
-        return _try_to_render(state, render) is None
+    def is_broken_after(goal: Goal) -> bool:
+        return _try_to_render(values_after[goal], render) is None
 
-    # The first state is before any goal, and the last is known to be broken.
-    return bisect.bisect_left(states[1:-1], True, key=is_broken)
-
-
-def _apply_proposal(values: ReleaseValues, goal: Goal, *, skip: int) -> ReleaseValues:
-    """Apply a goal's next proposal that can be written, after skipping those that have failed."""
-    seen: list[Proposal] = []
-    obstacles = []
-
-    # The proposals end with an error if the remaining texts lack the lines, or are not plain YAML.
-    with suppress(NotExpressible, Refused):
-        for proposal in goal.proposals(values):
-            if proposal in seen:
-                continue
-            seen.append(proposal)
-
-            try:
-                changed = values.apply(proposal)
-            except NotExpressible as error:
-                obstacles.append(error.reason)
-            except Refused as error:
-                obstacles.append(f"the lab cannot {error.tried} in the values ({error.cause})")
-            else:
-                if skip == 0:
-                    return changed
-                skip -= 1
-
-    if obstacles:
-        raise NotExpressible(obstacles[0])
-    raise NotExpressible(f"no value of the chart changes {goal.title}")
+    goals = list(values_after)
+    return goals[bisect.bisect_left(goals[:-1], True, key=is_broken_after)]
 
 
 def make_goals(
@@ -158,8 +160,8 @@ def _pod_goals(config: ShipperConfig, edits: list[PodEdit], *, may_use_values: b
 
 
 def _has_setting(edit: ConfigEdit, intended_tree: Any, rendered: ShipperConfig) -> bool:
-    texts = [file.text for file in rendered.files if file.path == edit.file]
-    tree = parse_config(rendered.program, texts[0]) if texts else None
+    file = next((file for file in rendered.files if file.path == edit.file), None)
+    tree = parse_config(rendered.program, file.text) if file else None
     return bool(text_at(tree, edit.path) == text_at(intended_tree, edit.path))
 
 
@@ -176,7 +178,7 @@ def _has_pod_field(
     actual = value_at(workload, change.path)
     intended = value_at(intended_workload, change.path)
     if change.action == "append":
-        # The order does not count, and the names of generated ConfigMaps may have changed.
+        # The order does not matter, and the names of generated ConfigMaps may have changed.
         return isinstance(actual, list) and change.value in actual and len(actual) == len(intended)
     return bool(actual == intended)
 

@@ -1,7 +1,10 @@
-"""Proposes changes of the values for a part of the config that a template writes.
+"""Proposes changes of a chart's values for a part of the config that a template writes.
 
-A vendor's template cannot be edited, but it may take a value for the setting, as in
-`Retry_Limit {{ .Values.retries }}`. Or it may print a text hook (see `hooks`) into the section.
+A vendor's template cannot be edited, but it may offer one of two ways to change a section:
+
+    [OUTPUT]
+        Retry_Limit {{ .Values.retries }}          <- a printed value
+        {{ .Values.extraOutput | nindent 4 }}      <- a text hook, which takes whole lines
 """
 
 import re
@@ -18,14 +21,11 @@ from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 from lab.shippers.fixes.text.trees import has_key, value_at
 
-_CLASSIC_HEADER = "[SERVICE]\n"
-"""The editor of classic files needs a section around the settings. Any kind of section will do."""
-
 
 def printed_value_proposals(
     program: str, edit: ConfigEdit, config_tree: Any, values: ReleaseValues
 ) -> Iterator[Proposal]:
-    """Yield a proposal for each template line that has the edit's key and prints a value."""
+    """Propose to set `retries` if the edited key has a line like `KEY {{ .Values.retries }}`."""
     if edit.action != "set" or not isinstance(edit.value, str | int):
         return
 
@@ -38,11 +38,14 @@ def printed_value_proposals(
         current = value_at(values.effective, path)
         # A set value that differs from the rendered one belongs to another section.
         if not current or as_texts(current) == rendered:
-            # As a text, `off` and 0 pass a template's `if`, and a large number gets no exponent.
             yield [ValueChange("set", path, _as_printed(program, edit.value))]
 
 
 def _as_printed(program: str, value: str | int) -> str:
+    """Return the value as a string, which Helm prints unchanged.
+
+    False or 0 would fail a template's `if`, and a large number would get an exponent.
+    """
     if isinstance(value, bool) and program != FLUENT_BIT.name:
         return str(value).lower()
     return scalar_text(value)
@@ -59,21 +62,27 @@ def text_hook_proposals(
         keys = edit.path[len(hook.config_path) :]
         if not hook.covers(edit.file, edit.path) or not keys:
             continue
-
         old_text = str(values.as_written(hook.value_path) or "")
-        key = str(keys[0])
-        is_in_section = has_key(as_texts(value_at(config_tree, hook.config_path)), key.lower())
-        is_in_hook = re.search(rf"(?im)^{re.escape(key)}[:\s]", old_text)
-        if is_in_section and not is_in_hook:
-            continue  # The template writes this key, and a second one would not replace it.
+        if _is_written_by_template(str(keys[0]), value_at(config_tree, hook.config_path), old_text):
+            continue  # A second line with the same key would not replace the template's.
 
+        # An empty text does not show its syntax, so the file's name tells the editor to use YAML.
+        hook_edit = ConfigEdit("hook.yaml", edit.action, keys, edit.value)
         if is_classic_file:
-            section = _CLASSIC_HEADER + textwrap.indent(old_text, " " * 4)
-            edited = edit_classic(section, edit.action, ("service", *keys), edit.value)
-            new_text = textwrap.dedent(edited.removeprefix(_CLASSIC_HEADER))
+            new_text = _edit_classic_lines(old_text, hook_edit)
         else:
-            # An empty text does not show its syntax, so the editor goes by the file's name.
-            inner_edit = ConfigEdit("hook.yaml", edit.action, keys, edit.value)
-            new_text = edit_config(program, old_text, [inner_edit])
-
+            new_text = edit_config(program, old_text, [hook_edit])
         yield [ValueChange("set", hook.value_path, new_text)]
+
+
+def _is_written_by_template(key: str, section: Any, hook_text: str) -> bool:
+    is_in_hook = re.search(rf"(?im)^{re.escape(key)}[:\s]", hook_text)
+    return has_key(as_texts(section), key.lower()) and not is_in_hook
+
+
+def _edit_classic_lines(lines: str, edit: ConfigEdit) -> str:
+    """Edit lines such as `Flush 5`. The editor needs a section around them, and any will do."""
+    header = "[SERVICE]\n"
+    section = header + textwrap.indent(lines, " " * 4)
+    edited = edit_classic(section, edit.action, ("service", *edit.path), edit.value)
+    return textwrap.dedent(edited.removeprefix(header))

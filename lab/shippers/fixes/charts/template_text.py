@@ -1,7 +1,7 @@
-"""Edits the lines of a Go template, which is not valid YAML until it is rendered.
+"""Edits the lines of a Helm template, which is not valid YAML until it is rendered.
 
-An *action* is a template's `{{ ... }}`, and a *block* reaches from an action such as `if` to its
-`end`. A *hunk* replaces a range of lines, as in a diff.
+The terms are those of Go templates: an *action* is a `{{ ... }}`, and a *block* reaches from an
+action such as `if` to its `end`.
 """
 
 import difflib
@@ -10,23 +10,27 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.shippers.fixes.changes import NotExpressible
+from lab.shippers.fixes.text.classic_sections import block_depth_change
 from lab.shippers.fixes.text.line_ends import byte_order_mark_of, to_unix
 
 ACTION = re.compile(r"\{\{.*?\}\}")
-ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
-"""This matches a whole line that has no text of its own, such as `{{- end }}`."""
-BLOCK_KEYWORD = re.compile(r"\{\{-?\s*(if|with|range|define|block|end)\b")
+_ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
+"""This matches the line `  {{- end }}`, but not `name: {{ .Values.name }}`."""
 
 _COMMENT_PREFIX = "#lab-comment "
 
 
 @dataclass(frozen=True, slots=True)
 class Hunk:
-    """Replaces the lines from `start` up to `end`. If the two are equal, it only inserts."""
+    """Replaces `old_lines[start:end]` with `lines`, as in a diff."""
 
     start: int
     end: int
     lines: Sequence[str]
+
+    @property
+    def is_insertion(self) -> bool:
+        return self.start == self.end
 
 
 def split_lines(text: str) -> list[str]:
@@ -35,17 +39,17 @@ def split_lines(text: str) -> list[str]:
 
 
 def indent_of(line: str) -> int:
-    """Return the number of spaces at the start of a line."""
+    """Return the number of leading spaces."""
     return len(line) - len(line.lstrip(" "))
 
 
 def has_own_text(line: str) -> bool:
     """Return whether a line of a template has anything besides actions and white space."""
-    return bool(line.strip()) and not ONLY_ACTIONS.fullmatch(line)
+    return bool(line.strip()) and not _ONLY_ACTIONS.fullmatch(line)
 
 
 def hunks_between(old: Sequence[str], new: Sequence[str]) -> Iterator[Hunk]:
-    """Yield the hunks that turn some lines into others, except those with only blank lines."""
+    """Yield the hunks that turn `old` into `new`, ignoring changes of blank lines."""
     matcher = difflib.SequenceMatcher(None, old, new, autojunk=False)
     for tag, start, end, new_start, new_end in matcher.get_opcodes():
         new_lines = new[new_start:new_end]
@@ -54,10 +58,13 @@ def hunks_between(old: Sequence[str], new: Sequence[str]) -> Iterator[Hunk]:
 
 
 def edit_templated_object(template: str, kind: str, edit: Callable[[str], str]) -> str:
-    """Return a template after an edit of its Kubernetes object of one kind.
+    """Apply a YAML edit to the template's Kubernetes object of one kind, such as "DaemonSet".
 
-    `edit` gets that object as plain YAML, in which a word stands for each action, and a line with
-    only actions is a comment. The lines that it changes get their actions back afterwards.
+    `edit` receives valid YAML, in which placeholders stand for the actions. They are restored in
+    the result:
+
+        {{- if .Values.image }}       ->    #lab-comment lab-action-0-x
+        image: {{ .Values.image }}    ->    image: lab-action-1-x
     """
     lines = split_lines(template)
     document = _find_document(lines, kind)
@@ -89,7 +96,7 @@ def _find_document(lines: list[str], kind: str) -> slice:
 
 def _hide_actions(line: str, actions: list[str]) -> str:
     hidden = ACTION.sub(lambda action: f"lab-action-{actions.index(action[0])}-x", line)
-    return _COMMENT_PREFIX + hidden if ONLY_ACTIONS.fullmatch(line) else hidden
+    return _COMMENT_PREFIX + hidden if _ONLY_ACTIONS.fullmatch(line) else hidden
 
 
 def _restore_actions(line: str, actions: list[str]) -> str:
@@ -98,49 +105,65 @@ def _restore_actions(line: str, actions: list[str]) -> str:
 
 
 def apply_hunks(template: str, hunks: Sequence[Hunk]) -> str:
-    """Return a template after these hunks, with its byte order mark and its line ends."""
-    bare_lines = split_lines(template)
-    placed = [_place_outside_blocks(bare_lines, hunk) for hunk in hunks]
-    placed.sort(key=lambda hunk: (hunk.start, hunk.end))
+    """Return the template with the hunks applied. Its byte order mark and line ends are kept."""
+    old_lines = split_lines(template)
+    hunks = [_move_insertion(old_lines, hunk) if hunk.is_insertion else hunk for hunk in hunks]
+    hunks.sort(key=lambda hunk: (hunk.start, hunk.end))
 
     mark = byte_order_mark_of(template)
     ending = "\r\n" if "\r\n" in template else "\n"
     lines = re.findall(r"[^\n]*\n", template.removeprefix(mark) + ending)
-    for hunk in reversed(placed):
+    for hunk in reversed(hunks):
         lines[hunk.start : hunk.end] = [line + ending for line in hunk.lines]
     return mark + "".join(lines).removesuffix(ending)
 
 
-def _place_outside_blocks(lines: Sequence[str], hunk: Hunk) -> Hunk:
-    """Move an insertion past any `if` or `include` that belongs to the line above it."""
-    if hunk.start != hunk.end:
-        return hunk
-    indent = next((indent_of(line) for line in hunk.lines if line.strip()), 0)
+def _move_insertion(lines: Sequence[str], insertion: Hunk) -> Hunk:
+    """Move new lines down until they are rendered whenever their YAML parent is.
 
-    # Count the blocks that were opened since the YAML parent of the new lines.
-    open_blocks = 0
-    for line in reversed(lines[: hunk.start]):
+    A new key of `exporter` that was meant to follow `tls` ends up after the block:
+
+        exporter:
+          {{- if .Values.tls }}
+          tls: true
+          {{- end }}
+          timeout: 5s    <- inserted here
+
+    The lines also move past an action that prints the children of the key above them.
+    """
+    indent = next((indent_of(line) for line in insertion.lines if line.strip()), 0)
+    conditional = _conditional_lines(lines, insertion.start, indent)
+
+    index = insertion.start
+    while index < len(lines):
+        if index not in conditional and not _prints_deeper_lines(lines[index], indent):
+            break
+        index += 1
+    return Hunk(index, index, insertion.lines)
+
+
+def _conditional_lines(lines: Sequence[str], start: int, indent: int) -> set[int]:
+    """Return the indexes of the lines inside blocks that open below an insertion's YAML parent."""
+    if indent == 0:  # A top-level key has no parent.
+        return set()
+
+    first_child = 0
+    for index, line in enumerate(lines[:start]):
         if has_own_text(line) and indent_of(line) < indent:
-            break
-        open_blocks += _net_opened_blocks(line)
+            first_child = index + 1
 
-    position = hunk.start
-    for line in lines[hunk.start :]:
-        is_inside_block = indent > 0 and open_blocks > 0
-        if not is_inside_block and not _prints_deeper_lines(line, indent):
-            break
-        open_blocks += _net_opened_blocks(line)
-        position += 1
-    return Hunk(position, position, hunk.lines)
-
-
-def _net_opened_blocks(line: str) -> int:
-    return sum(-1 if keyword == "end" else 1 for keyword in BLOCK_KEYWORD.findall(line))
+    conditional = set()
+    open_blocks = 0
+    for index in range(first_child, len(lines)):
+        if open_blocks > 0:
+            conditional.add(index)
+        open_blocks += block_depth_change(lines[index])
+    return conditional
 
 
 def _prints_deeper_lines(line: str, indent: int) -> bool:
     """Return whether a line such as `{{ toYaml . | nindent 12 }}` prints deeper than `indent`."""
     printed_indent = re.search(r"indent (\d+)", line)
-    if not printed_indent or not ONLY_ACTIONS.fullmatch(line):
+    if not printed_indent or not _ONLY_ACTIONS.fullmatch(line):
         return False
     return int(printed_indent[1]) > indent

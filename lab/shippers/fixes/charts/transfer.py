@@ -1,171 +1,198 @@
-"""Carries a change of a rendered config back to the texts that it was rendered from.
+"""Transfers a change of a rendered config to the values or files that it was rendered from.
 
-A *source* is such a text: a chart's value with several lines, or a file such as a template. The
-lab first traces each rendered line to its *origin*, the line of a source that produced it. For
-that, it aligns the config with every source as a diff would, lets the best source claim its lines,
-and repeats this with the remaining lines and sources. Each hunk of the config's own diff is then
-made at the origin of its lines, in that source's indentation.
+Each hunk of the config's diff is traced to a line of such a *source*. If `Flush 5` must become
+`Flush 1` and comes from `Flush {{ .Values.flush }}`, there are two proposals: set the value `flush`
+to 1, or else replace the line in its source.
 """
 
-import difflib
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any, NamedTuple
 
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
+from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
+from lab.shippers.fixes.charts.line_origins import (
+    LineOrigin,
+    Source,
+    rendering_pattern,
+    trace_origins,
+)
 from lab.shippers.fixes.charts.template_text import (
     ACTION,
     Hunk,
     apply_hunks,
-    has_own_text,
     hunks_between,
     indent_of,
-    split_lines,
 )
+from lab.shippers.fixes.charts.tree_search import has_path, walk
 
-Source = KeyPath | Path
-COMPUTED_BY_TEMPLATES = "the chart's templates compute a part of the config that must change"
-
-_FILLED_IN = re.compile(r"\{\{.*?\}\}|\$?\$\{[^}]*\}")
-"""Helm fills in the first form, and Flux may change the second."""
+_SIMILAR_TEXTS_MAX = 3
+"""A chart may have nearly the same config more than once, as for a DaemonSet and a Deployment."""
 _PRINTS_VALUE = re.compile(
     r"\{\{-?\s*\$?\.Values\.([\w.]+)\s*(?:\|\s*(?:quote|int|int64)\s*)?-?\}\}"
 )
-_SHARED_LINES_MIN = 2
-"""One equal line, such as `[OUTPUT]`, does not show that a text is a source."""
-
-_Lines = Mapping[int, str]
-"""This has some lines of a text by their index, without their indentation."""
+"""This captures `output.port` in `{{ .Values.output.port | quote }}`."""
+_COMPUTED_BY_TEMPLATES = "the chart's templates compute a part of the config that must change"
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class Transfer:
-    """Holds the changes of the sources.
+class _TracedHunk:
+    """Holds a hunk of the rendered config, with its location in a source.
 
     Args:
-        texts: the new text of each changed source.
-        printed_values: the new text for a path below `.Values` that a source prints.
+        anchor: the first line that the hunk replaces, or the line next to an insertion.
+        start: the index in the source at which the new lines go.
+        replaced: the lines that the hunk replaces, apart from blank ones.
     """
 
-    texts: dict[Source, str]
-    printed_values: dict[tuple[Source, KeyPath], str]
+    anchor: LineOrigin
+    start: int
+    replaced: Sequence[LineOrigin]
+    new_lines: Sequence[str]
 
 
-@dataclass(frozen=True, slots=True, repr=False)
-class _SourceLine:
-    source: Source
-    index: int
-    text: str
+class _PrintedValue(NamedTuple):
+    path: KeyPath
+    new_text: str
 
 
-def transfer(
-    before: str, after: str, sources: Mapping[Source, str], *, through_values: bool
-) -> Transfer:
-    """Return the changes of the sources after which they render `after` in place of `before`.
-
-    With `through_values`, a line such as `Flush {{ .Values.flush }}` stays, and its value changes.
+def transfer_proposals(before: str, after: str, values: ReleaseValues) -> Iterator[Proposal]:
+    """Yield changes of the sources that may make the chart render `after` in place of `before`.
 
     Raises:
-        NotExpressible: a changed line comes from none of the sources.
+        NotExpressible: none of the remaining sources can take the change.
     """
-    rendered = before.split("\n")
-    origins = _trace_origins(rendered, sources)
+    sources: dict[Source, str] = {}
+    for path, value in walk(values.effective):
+        if isinstance(value, str) and "\n" in value.strip():
+            sources[path] = str(values.as_written(path))
+    for file in values.files:
+        sources[file] = values.text_of(file)
 
-    printed_values = {}
-    hunks_by_source: dict[Source, list[Hunk]] = {}
-    placed_changes = []
-    for hunk in hunks_between(rendered, after.split("\n")):
-        replaced = [index for index in range(hunk.start, hunk.end) if rendered[index].strip()]
-        change = (rendered[hunk.start : hunk.end], hunk.lines)
-        anchor = _anchor_line(hunk, replaced, rendered, origins)
-        if anchor is None:
-            if change in placed_changes:  # A loop has rendered the same line again.
-                continue
-            raise NotExpressible(COMPUTED_BY_TEMPLATES)
-        placed_changes.append(change)
-        origin = origins[anchor]
+    for _ in range(_SIMILAR_TEXTS_MAX):
+        hunks = _trace_hunks(before.split("\n"), after.split("\n"), sources)
+        yield _prefer_printed_values(hunks, sources, values.effective)
+        yield _edit_sources(hunks, sources)
 
-        is_one_line = len(replaced) == len(hunk.lines) == 1
-        if through_values and is_one_line and (value := _value_for(origin.text, hunk.lines[0])):
-            path, text = value
-            printed_values[origin.source, path] = text
-        else:
-            source_hunks = _hunks_in_source(hunk, replaced, anchor, rendered, origins)
-            hunks_by_source.setdefault(origin.source, []).extend(source_hunks)
-
-    texts = {
-        source: apply_hunks(sources[source], hunks) for source, hunks in hunks_by_source.items()
-    }
-    return Transfer(texts, printed_values)
+        # Neither proposal worked, so the config must come from other sources.
+        for source in {hunk.anchor.source for hunk in hunks}:
+            del sources[source]
 
 
-def _anchor_line(
-    hunk: Hunk, replaced: list[int], rendered: list[str], origins: dict[int, _SourceLine]
-) -> int | None:
-    """Return the rendered line at whose origin a hunk goes: its first line, or a neighbour."""
-    if replaced:
-        if not all(index in origins for index in replaced):
+def _trace_hunks(
+    before: list[str], after: list[str], sources: dict[Source, str]
+) -> list[_TracedHunk]:
+    origins = trace_origins(before, sources)
+    traced_hunks = []
+    traced_changes = []
+    for hunk in hunks_between(before, after):
+        change = (before[hunk.start : hunk.end], hunk.lines)
+        if traced := _trace_hunk(hunk, before, origins):
+            traced_hunks.append(traced)
+            traced_changes.append(change)
+        elif change not in traced_changes:  # A template's loop renders one line several times.
+            raise NotExpressible(_COMPUTED_BY_TEMPLATES)
+
+    if not traced_hunks:
+        raise NotExpressible(_COMPUTED_BY_TEMPLATES)
+    return traced_hunks
+
+
+def _trace_hunk(
+    hunk: Hunk, rendered: list[str], origins: dict[int, LineOrigin]
+) -> _TracedHunk | None:
+    """Locate a hunk in a source. Return None if its lines do not come from exactly one source."""
+    non_blank = [index for index, line in enumerate(rendered) if line.strip()]
+
+    indexes = [index for index in non_blank if index in range(hunk.start, hunk.end)]
+    if indexes:
+        if not all(index in origins for index in indexes):
             return None
-        sources = {origins[index].source for index in replaced}
-        return replaced[0] if len(sources) == 1 else None
+        replaced = [origins[index] for index in indexes]
+        first = replaced[0]
+        has_one_source = all(line.source == first.source for line in replaced)
+        return _TracedHunk(first, first.index, replaced, hunk.lines) if has_one_source else None
 
-    above = [index for index in range(hunk.start) if rendered[index].strip()]
-    below = [index for index in range(hunk.end, len(rendered)) if rendered[index].strip()]
-    neighbours = above[-1:] + below[:1]
-    return next((index for index in neighbours if index in origins), None)
-
-
-def _hunks_in_source(
-    hunk: Hunk,
-    replaced: list[int],
-    anchor: int,
-    rendered: list[str],
-    origins: dict[int, _SourceLine],
-) -> list[Hunk]:
-    """Translate a hunk of the rendered text into the hunks of its source."""
-    for index in replaced:
-        _refuse_to_copy_filled_in(origins[index].text, rendered[index], hunk.lines)
-
-    origin = origins[anchor]
-    shift = indent_of(origin.text) - indent_of(rendered[anchor])
-    new_lines = [_shift_indent(line, shift) for line in hunk.lines]
-    if not replaced:
-        position = origin.index + 1 if anchor < hunk.start else origin.index
-        return [Hunk(position, position, new_lines)]
-
-    # The old lines need not be adjacent in the source. The first is replaced, and the others go.
-    further = [origins[index].index for index in replaced[1:]]
-    deletions = [Hunk(index, index + 1, ()) for index in further]
-    return [Hunk(origin.index, origin.index + 1, new_lines), *deletions]
+    # An insertion goes after the line above it, or else before the line below it.
+    above = [index for index in non_blank if index < hunk.start]
+    if above and (anchor := origins.get(above[-1])):
+        return _TracedHunk(anchor, anchor.index + 1, [], hunk.lines)
+    below = [index for index in non_blank if index >= hunk.end]
+    if below and (anchor := origins.get(below[0])):
+        return _TracedHunk(anchor, anchor.index, [], hunk.lines)
+    return None
 
 
-def _shift_indent(line: str, columns: int) -> str:
-    if not line.strip():
-        return ""
-    return " " * (indent_of(line) + columns) + line.lstrip(" ")
+def _prefer_printed_values(
+    hunks: list[_TracedHunk], sources: dict[Source, str], effective: dict[str, Any]
+) -> Proposal:
+    """Change the value that a line prints where that is enough, and edit the other lines."""
+    new_texts = {}
+    other_hunks = []
+    for hunk in hunks:
+        if printed := _printed_value(hunk):
+            new_texts[hunk.anchor.source, printed.path] = printed.new_text
+        else:
+            other_hunks.append(hunk)
+
+    proposal = list(_edit_sources(other_hunks, sources))
+    for (source, path), text in new_texts.items():
+        # Helm would print a number of seven digits or more with an exponent.
+        is_small_number = re.fullmatch(r"0|[1-9][0-9]{0,5}", text)
+        value = int(text) if is_small_number else text
+        proposal.append(ValueChange("set", _full_path(source, path, effective), value))
+    return proposal
 
 
-def _value_for(source_line: str, intended_line: str) -> tuple[KeyPath, str] | None:
-    """Return the only value that a line prints, and the text that gives the intended line."""
-    value = _PRINTS_VALUE.search(source_line)
-    match = _pattern_of(source_line).fullmatch(intended_line.strip())
-    if not value or not match or len(match.groups()) != 1:
+def _printed_value(hunk: _TracedHunk) -> _PrintedValue | None:
+    """Return the value to set, if a hunk changes one line whose only placeholder prints it."""
+    if len(hunk.replaced) != 1 or len(hunk.new_lines) != 1:
+        return None
+    action = _PRINTS_VALUE.search(hunk.anchor.written)
+    match = rendering_pattern(hunk.anchor.written).fullmatch(hunk.new_lines[0].strip())
+    if not action or not match or len(match.groups()) != 1:
         return None
 
     # More than one word could hide further settings in the value.
     word = re.fullmatch(r"[\"']?([\w./-]+)[\"']?", match[1])
-    if not word:
-        return None
-    return tuple(value[1].split(".")), word[1]
+    return _PrintedValue(tuple(action[1].split(".")), word[1]) if word else None
 
 
-def _refuse_to_copy_filled_in(source_line: str, rendered: str, new_lines: Sequence[str]) -> None:
+def _full_path(source: Source, path: KeyPath, effective: dict[str, Any]) -> KeyPath:
+    """Resolve a `.Values` path in a text value. In a subchart, it starts at that chart's values."""
+    if isinstance(source, Path):
+        return path
+    for depth in reversed(range(len(source))):
+        if has_path(effective, source[:depth] + path):
+            return source[:depth] + path
+    return path
+
+
+def _edit_sources(hunks: list[_TracedHunk], sources: dict[Source, str]) -> Proposal:
+    hunks_by_source: dict[Source, list[Hunk]] = {}
+    for hunk in hunks:
+        for line in hunk.replaced:
+            _refuse_to_copy_rendered_values(line, hunk.new_lines)
+        hunks_by_source.setdefault(hunk.anchor.source, []).extend(_hunks_in_source(hunk))
+
+    proposal: list[ValueChange | FileChange] = []
+    for source, source_hunks in hunks_by_source.items():
+        text = apply_hunks(sources[source], source_hunks)
+        if isinstance(source, Path):
+            proposal.append(FileChange(source, text))
+        else:
+            proposal.append(ValueChange("set", source, text))
+    return proposal
+
+
+def _refuse_to_copy_rendered_values(line: LineOrigin, new_lines: Sequence[str]) -> None:
     """Refuse to copy what Helm has filled in, since it may be secret or differ between clusters."""
-    if not ACTION.search(source_line):
+    if not ACTION.search(line.written):
         return
-    match = _pattern_of(source_line).fullmatch(rendered.strip())
+    match = rendering_pattern(line.written).fullmatch(line.rendered.strip())
     if not match:
         return
 
@@ -177,82 +204,19 @@ def _refuse_to_copy_filled_in(source_line: str, rendered: str, new_lines: Sequen
             )
 
 
-def _pattern_of(source_line: str) -> re.Pattern[str]:
-    """Return a pattern for what a line can render to, with a group for each filled-in part."""
-    fixed_parts = _FILLED_IN.split(source_line.strip())
-    return re.compile("(.*?)".join(map(re.escape, fixed_parts)))
+def _hunks_in_source(hunk: _TracedHunk) -> list[Hunk]:
+    """Translate a hunk into the line numbers and the indentation of its source."""
+    shift = indent_of(hunk.anchor.written) - indent_of(hunk.anchor.rendered)
+    new_lines = [_shift_indent(line, shift) for line in hunk.new_lines]
+    if not hunk.replaced:
+        return [Hunk(hunk.start, hunk.start, new_lines)]
+
+    # The old lines need not be adjacent in the source, so each further one is deleted by itself.
+    deletions = [Hunk(line.index, line.index + 1, ()) for line in hunk.replaced[1:]]
+    return [Hunk(hunk.start, hunk.start + 1, new_lines), *deletions]
 
 
-def _trace_origins(rendered: list[str], sources: Mapping[Source, str]) -> dict[int, _SourceLine]:
-    """Return the origin of each rendered line that has one, by the line's index."""
-    all_lines = {source: split_lines(text) for source, text in sources.items()}
-    candidates = {source: _lines_with_own_text(lines) for source, lines in all_lines.items()}
-    unclaimed = {index: line.strip() for index, line in enumerate(rendered) if line.strip()}
-
-    origins = {}
-    while candidates:
-        alignments = {}
-        for source, lines in candidates.items():
-            alignment = _align(unclaimed, lines)
-            if len(alignment) >= _SHARED_LINES_MIN:
-                alignments[source] = alignment
-        if not alignments:
-            break
-
-        best = _best_source(alignments, candidates)
-        for index, source_index in alignments[best].items():
-            origins[index] = _SourceLine(best, source_index, all_lines[best][source_index])
-            del unclaimed[index]
-        candidates = {source: candidates[source] for source in alignments if source != best}
-    return origins
-
-
-def _lines_with_own_text(lines: list[str]) -> _Lines:
-    return {index: line.strip() for index, line in enumerate(lines) if has_own_text(line)}
-
-
-def _best_source(
-    alignments: dict[Source, dict[int, int]], candidates: dict[Source, _Lines]
-) -> Source:
-    """Return the source with the best `rank`. A value beats a file, which may only quote it."""
-
-    def rank(source: Source) -> tuple[bool, bool, int]:
-        shared_lines = len(alignments[source])
-        used_share = shared_lines / len(candidates[source])
-        is_mostly_used_value = isinstance(source, tuple) and used_share > 0.5
-        return is_mostly_used_value, used_share == 1, shared_lines
-
-    return max(alignments, key=rank)
-
-
-def _align(rendered: _Lines, source: _Lines) -> dict[int, int]:
-    """Return the source's line for each rendered line that it can have produced, in order."""
-    rendered_indexes = list(rendered)
-    source_indexes = list(source)
-    matcher = difflib.SequenceMatcher(
-        None, [*rendered.values()], [*source.values()], autojunk=False
-    )
-
-    alignment: dict[int, int] = {}
-    for tag, start, end, source_start, source_end in matcher.get_opcodes():
-        in_rendered = rendered_indexes[start:end]
-        in_source = source_indexes[source_start:source_end]
-        if tag == "equal":
-            alignment.update(zip(in_rendered, in_source, strict=True))
-            continue
-
-        # Between equal lines, a source's line can still fit once its actions are filled in.
-        # Before the first equal line, the nearest lines are the last ones.
-        if start == 0 and end < len(rendered_indexes):
-            in_rendered.reverse()
-            in_source.reverse()
-        for source_index in in_source:
-            if not _FILLED_IN.search(source[source_index]):
-                continue
-            pattern = _pattern_of(source[source_index])
-            for position, index in enumerate(in_rendered):
-                if pattern.fullmatch(rendered[index]):
-                    alignment[index] = source_index
-                    in_rendered = in_rendered[position + 1 :]
-                    break
-    return alignment
+def _shift_indent(line: str, columns: int) -> str:
+    if not line.strip():
+        return ""
+    return " " * (indent_of(line) + columns) + line.lstrip(" ")

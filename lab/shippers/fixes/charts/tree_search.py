@@ -21,7 +21,7 @@ def has_no_index(path: KeyPath) -> bool:
 
 
 def existing_depth(tree: Any, path: KeyPath) -> int:
-    """Return how many keys of a path can be followed to a value other than null."""
+    """Return how many keys of a path lead to a value: 1 for `a.b` in `{"a": {"b": None}}`."""
     for depth in range(len(path), 0, -1):
         if value_at(tree, path[:depth]) is not None:
             return depth
@@ -59,7 +59,10 @@ def text_at(tree: Any, path: KeyPath) -> Any:
 
 
 def count_shared_scalars(left: Any, right: Any) -> int:
-    """Return how many scalars two trees have at the same keys, ignoring the order of lists."""
+    """Return how many scalars two trees have at the same keys, ignoring the order of lists.
+
+    For example, `{"a": 1, "b": [2, 3]}` and `{"a": "1", "b": [3]}` share two scalars.
+    """
     if isinstance(left, dict) and isinstance(right, dict):
         return sum(count_shared_scalars(left[key], right[key]) for key in left if key in right)
 

@@ -1,9 +1,10 @@
-"""Writes edits into the values of a chart, or into the templates of the user's own chart.
+"""Writes edits into the values of a Helm chart, or into the templates of the user's own chart.
 
-`edit_chart` reads the release's values (`layers`), and lets `search` find changes that render each
-edit. Two more things must hold, and the search is repeated with other rules if they do not: the
-changes must alter nothing else in the objects, and a change of the chart's own files must also work
-with the team's other values files (`other_values`).
+`edit_chart` reads the release's values, and searches for changes that render each edit. It repeats
+the search with other restrictions until two more conditions hold:
+
+- The changes alter nothing else in the rendered objects.
+- A change of the chart's own files also works with the team's other values files.
 """
 
 import functools
@@ -49,9 +50,39 @@ from lab.shippers.fixes.user_files import own_chart_folder
 _STATE_SWITCH = re.compile(r"(?i)storage|checkpoint|persist")
 
 
+def edit_chart(
+    source: ShipperInput,
+    config: ShipperConfig,
+    edits: Sequence[Edit],
+    find_differences: FindDifferences,
+    *,
+    helm: FindProgram,
+    kubectl: FindProgram,
+) -> Changes:
+    """Return the changes with which a chart, given directly or in a wrapper, renders the edits.
+
+    Raises:
+        NotExpressible: neither the values nor the user's own templates express an edit exactly.
+    """
+    with overlaid({}) as read_files:
+        release = read_input(source, helm, kubectl).release
+    if release is None:
+        raise NotExpressible("the input has no Helm release")
+
+    renderer = _ChartRenderer(source, helm, kubectl)
+    values = _with_hooks(_read_values(source, release, read_files, helm), config, renderer)
+    own_chart = own_chart_folder(release)
+    editor = _ChartEditor(renderer, release, own_chart, values, config, edits, find_differences)
+
+    changes = editor.find_changes(pod_may_use_values=True)
+    if own_chart and _changes_within(own_chart, changes):
+        return editor.fit_to_other_values(changes, own_chart)
+    return changes
+
+
 @dataclass(frozen=True, slots=True, repr=False)
 class _ChartRenderer:
-    """Renders the input in several ways, each of which returns the shipper or raises `Refused`."""
+    """Renders variants of the input. Each method returns the shipper, or raises `Refused`."""
 
     source: ShipperInput
     helm: FindProgram
@@ -103,7 +134,8 @@ class _ChartEditor:
         goals = make_goals(self.config, self.edits, pod_may_use_values=pod_may_use_values)
         result = self._search_exactly(self.values, goals)
 
-        # A default that repeats a part of a template would stay when a switch removes that part.
+        # If a template writes a section only with some values, a new default inside that section
+        # would create it with all values. Such a change must go into another file.
         if self.own_chart and self.own_chart / "values.yaml" in result.repeating_files:
             values = self.values.with_read_only(self.own_chart / "values.yaml")
             values = _with_writable_layer(values, self.renderer.source, self.release)
@@ -111,10 +143,31 @@ class _ChartEditor:
         return result.changes
 
     def _search_exactly(self, values: ReleaseValues, goals: list[Goal]) -> ReleaseValues:
-        """Try up to three kinds of search, and return the first result without side effects."""
-        render = self.renderer.with_changes
+        """Return the first values found that meet the goals and have no side effect."""
+        if result := self._search_with_state_switch(values, goals):
+            return result
 
-        # The chart may have its own way to add the volume of an edit, which then comes first.
+        render = self.renderer.with_changes
+        result = meet_goals(values, goals, render)
+        differences = self.find_differences(result.changes)
+        if not differences:
+            return result
+
+        # A chart's value for one setting may also go into the config of another workload. A map
+        # hook, which is a mapping that the chart merges into the config, can avoid that.
+        with suppress(NotExpressible):
+            result = meet_goals(replace(values, only_map_hooks=True), goals, render)
+            if not self.find_differences(result.changes):
+                return result
+
+        example = differences[0].removesuffix(".")
+        raise NotExpressible(f"the changed values also change something else ({example})")
+
+    def _search_with_state_switch(
+        self, values: ReleaseValues, goals: list[Goal]
+    ) -> ReleaseValues | None:
+        """Try the chart's own way to add a volume, such as `storage.enabled: true`."""
+        render = self.renderer.with_changes
         for switch in _state_switches(values, self.edits):
             with suppress(NotExpressible, Refused):
                 switched = values.apply([switch])
@@ -123,20 +176,7 @@ class _ChartEditor:
                 result = meet_goals(switched, open_goals, render)
                 if not self.find_differences(result.changes):
                     return result
-
-        result = meet_goals(values, goals, render)
-        differences = self.find_differences(result.changes)
-        if not differences:
-            return result
-
-        # A chart's value for one setting may also go into the config of another workload.
-        with suppress(NotExpressible):
-            result = meet_goals(replace(values, only_map_hooks=True), goals, render)
-            if not self.find_differences(result.changes):
-                return result
-
-        example = differences[0].removesuffix(".")
-        raise NotExpressible(f"the changed values also change something else ({example})")
+        return None
 
     def fit_to_other_values(self, changes: Changes, chart: Path) -> Changes:
         """Return these changes of the user's own chart, or others that fit all its values files."""
@@ -146,52 +186,24 @@ class _ChartEditor:
         pod_edits = only_pod_edits(self.edits)
 
         # If a template gives all values files the new config, it must also give them the new pod.
-        if file_without_pod_edits(untested, _within(chart, changes), pod_edits, render):
+        if file_without_pod_edits(untested, _changes_within(chart, changes), pod_edits, render):
             changes = self.find_changes(pod_may_use_values=False)
-            if file := file_without_pod_edits(untested, _within(chart, changes), pod_edits, render):
+            if file := file_without_pod_edits(
+                untested, _changes_within(chart, changes), pod_edits, render
+            ):
                 raise NotExpressible(
                     f"with {shown_path(file)}, "
                     "the edited chart has the new config without the changes of the pod"
                 )
 
-        in_chart = _within(chart, changes)
+        in_chart = _changes_within(chart, changes)
         check_branches({path: text for path, text in in_chart.items() if path in self.values.files})
         values_files = list(dict.fromkeys([*values_files_in(chart), *untested]))
         check_values_files(values_files, in_chart, render)
         return changes
 
 
-def edit_chart(
-    source: ShipperInput,
-    config: ShipperConfig,
-    edits: Sequence[Edit],
-    find_differences: FindDifferences,
-    *,
-    helm: FindProgram,
-    kubectl: FindProgram,
-) -> Changes:
-    """Return the changes with which a chart, given directly or in a wrapper, renders the edits.
-
-    Raises:
-        NotExpressible: neither the values nor the user's own templates express an edit exactly.
-    """
-    with overlaid({}) as read_files:
-        release = read_input(source, helm, kubectl).release
-    if release is None:
-        raise NotExpressible("the input has no Helm release")
-
-    renderer = _ChartRenderer(source, helm, kubectl)
-    values = _with_hooks(_read_values(source, release, read_files, helm), config, renderer)
-    own_chart = own_chart_folder(release)
-    editor = _ChartEditor(renderer, release, own_chart, values, config, edits, find_differences)
-
-    changes = editor.find_changes(pod_may_use_values=True)
-    if own_chart and _within(own_chart, changes):
-        return editor.fit_to_other_values(changes, own_chart)
-    return changes
-
-
-def _within(chart: Path, changes: Changes) -> Changes:
+def _changes_within(chart: Path, changes: Changes) -> Changes:
     """Return the changes of a chart's existing files."""
     in_folder = [path for path in changes if path.is_relative_to(chart)]
     return {path: changes[path] for path in in_folder if path.exists()}
@@ -220,7 +232,10 @@ def _read_values(
 def _with_hooks(
     values: ReleaseValues, config: ShipperConfig, renderer: _ChartRenderer
 ) -> ReleaseValues:
-    """Let the values find the chart's hooks, but only once, and only if a proposal needs them."""
+    """Attach the searches for the values through which the chart takes extra settings.
+
+    They render the chart several times, so each runs at most once, and only if it is needed.
+    """
     render_texts = functools.partial(renderer.with_texts, values)
     map_hooks = functools.partial(find_map_hooks, values.chart, config, renderer.with_set_options)
     text_hooks = functools.partial(find_text_hooks, values.chart, config, render_texts)
@@ -245,7 +260,7 @@ def _with_writable_layer(
 
 
 def _template_files(chart: Path, templates: str) -> list[Path]:
-    """Return a chart's templates, and the files and folders that they name in quotes."""
+    """Return a chart's templates, and what they may read, as in `.Files.Get "conf/main.conf"`."""
     files = []
     for part in sorted(chart.iterdir()):
         if part.name == "templates" or re.search(rf'"{re.escape(part.name)}["/]', templates):
@@ -262,7 +277,7 @@ def _is_text(file: Path) -> bool:
 
 
 def _state_switches(values: ReleaseValues, edits: Sequence[Edit]) -> list[ValueChange]:
-    """Return changes such as `storage.enabled: true`, if the templates know an edit's volume."""
+    """Return a change that turns on each storage switch, if the templates name an edit's volume."""
     mount_paths = [edit.mount_path for edit in edits if isinstance(edit, AddVolume)]
     if not any(path in values.chart.templates for path in mount_paths):
         return []

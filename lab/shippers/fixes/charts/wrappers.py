@@ -1,8 +1,9 @@
-"""Finds the file and the place of each *layer*, which is one set of a release's Helm values.
+"""Finds the file, and the path within that file, of each set of a release's Helm values.
 
 A *wrapper* installs a chart and carries its values: Flux's HelmRelease, Argo CD's Application, a
-helmfile, or a kustomization with `helmCharts`. Reading the input gives the values and the name of
-the object that holds them, but not the file. This module searches the user's files for that object.
+helmfile, or a kustomization with `helmCharts`. Reading the input tells only that some values come
+from, say, `spec.values` of the HelmRelease "agent". This module searches the user's files for that
+object, and returns its location as a `Layer`.
 """
 
 from collections.abc import Iterator, Sequence
@@ -90,23 +91,44 @@ def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
     yield real_path(file)
 
 
-def find_layers(release: Release, files: Sequence[Path], read: Sequence[Path]) -> list[Layer]:
+def find_layers(release: Release, files: Sequence[Path], read_files: Sequence[Path]) -> list[Layer]:
     """Return the layers of a release's values, from the weakest to the strongest.
 
-    `files` comes from `wrapper_files`. `read` also has the input's files that were only searched.
+    `files` comes from `wrapper_files`. `read_files` also has the files that were only searched.
     """
-    all_files = list(dict.fromkeys([*files, *read]))
+    all_files = list(dict.fromkeys([*files, *read_files]))
     layers = []
     for values in release.values:
         origin = values.origin if isinstance(values, WrappedValues) else None
-        if origin is None or origin.kind == "ConfigMap":
-            writable = _layers_with_text(values, origin, all_files)
+        if origin is None:
+            writable = _layers_of_values_file(values, all_files)
+        elif origin.kind == "ConfigMap":
+            # A ConfigMap is written out, or generated from a file.
+            writable = _config_map_layers(values.text, origin, all_files)
+            writable = writable or _layers_with_same_text(values, all_files)
         elif origin.kind == "Secret":
             writable = []
         else:
             writable = _layers_in_objects(origin, files)
         layers += writable or [_read_only_layer(values, origin)]
     return layers
+
+
+def _layers_of_values_file(values: TextFile, files: list[Path]) -> list[Layer]:
+    named_file = paths.expand_user(values.label)
+    if not exists(named_file):
+        return _layers_with_same_text(values, files)
+    return [Layer(values.label, real_path(named_file))] if named_file.is_file() else []
+
+
+def _layers_with_same_text(values: TextFile, files: list[Path]) -> list[Layer]:
+    """Return the first file that consists of these values."""
+    if values.label == _STANDARD_INPUT:
+        return []
+    for file in filter(Path.is_file, files):
+        if _is_same_text(_read_text(file), values.text):
+            return [Layer(shown_path(file), file)]
+    return []
 
 
 def _read_only_layer(values: TextFile, origin: Origin | None) -> Layer:
@@ -129,13 +151,16 @@ def _layers_in_objects(origin: Origin, files: Sequence[Path]) -> list[Layer]:
                 layer = Layer(shown_path(file), file, document, path, is_text)
                 layers_by_name.setdefault(name, []).append(layer)
 
-    # A kustomization may have added a prefix or a suffix to the name in the file.
+    # A kustomization may have renamed "agent" to "prod-agent", so take the longest name that fits.
     names = [name for name in layers_by_name if name in origin.name]
     return layers_by_name[max(names, key=len)] if names else []
 
 
 def _find_holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPath]]:
-    """Yield the name and the path of each object or release of one kind in a document."""
+    """Yield the name and the path of each object or release of one kind in a document.
+
+    An object is the whole document, at the path `()`. A helmfile's release is at `("releases", 0)`.
+    """
     if field := _RELEASES_FIELD_BY_KIND.get(kind):
         for index, release in enumerate(sections(tree.get(field))):
             if release.get("installed") is not False:
@@ -144,33 +169,14 @@ def _find_holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPat
         yield str(section(tree, "metadata").get("name")), ()
 
 
-def _layers_with_text(values: TextFile, origin: Origin | None, files: list[Path]) -> list[Layer]:
-    """Return the one layer of a values file or of a ConfigMap's entry, if the lab finds it."""
-    if origin is None:
-        named_file = paths.expand_user(values.label)
-        if exists(named_file):
-            return [Layer(values.label, real_path(named_file))] if named_file.is_file() else []
-
-    regular_files = [file for file in files if file.is_file()]
-    if origin and (layer := _find_config_map_entry(values.text, origin, regular_files)):
-        return [layer]
-    if values.label == _STANDARD_INPUT:
-        return []
-
-    # A ConfigMap may be generated from a file.
-    for file in regular_files:
-        if _is_same_text(_read_text(file), values.text):
-            return [Layer(shown_path(file), file)]
-    return []
-
-
-def _find_config_map_entry(text: str, origin: Origin, files: list[Path]) -> Layer | None:
-    for file in files:
+def _config_map_layers(text: str, origin: Origin, files: list[Path]) -> list[Layer]:
+    """Return the first entry of the origin's ConfigMap that has this text."""
+    for file in filter(Path.is_file, files):
         for layer in _layers_in_objects(origin, [file]):
             written = value_at(_documents(file)[layer.document], layer.path)
             if layer.is_text and _is_same_text(written, text):
-                return layer
-    return None
+                return [layer]
+    return []
 
 
 def _is_same_text(written: str, used: str) -> bool:
