@@ -7,7 +7,8 @@ therefore become notes, which tell the user what to add.
 import json
 import posixpath
 from collections.abc import Iterator, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
+from pathlib import Path
 
 from lab.core import paths
 from lab.core.errors import Refused
@@ -36,12 +37,25 @@ from lab.shippers.fixes.patches.secrets import config_credentials, has_secret
 from lab.shippers.fixes.text.config_text import edit_config
 
 
+@dataclass(frozen=True, slots=True)
+class _MainFile:
+    """Locates the config's main file.
+
+    Args:
+        folder: where the files that it includes are.
+        patched_path: the file itself, or a new file if the config is not in a file of the user's.
+        copy_reason: why a new file is needed, or None if the file is edited in place.
+    """
+
+    folder: Path
+    patched_path: Path
+    copy_reason: str | None
+
+
 def edit_config_files(
     source: ShipperInput, original: Draft, config: ShipperConfig, edits: Sequence[Edit]
 ) -> EditedInput:
     """Edit a config and the files that it includes.
-
-    A config that comes with the lab (*stock*), or from a pipe, is patched as a new file.
 
     Raises:
         NotExpressible: the changed files do not have the intended settings.
@@ -49,13 +63,8 @@ def edit_config_files(
     """
     config_edits = only_config_edits(edits)
     pod_edits = only_pod_edits(edits)
-
-    main = config.files[0]
-    given_path = paths.expand_user(source.path)
-    is_stock = source.path != "-" and not exists(given_path)
-    is_users_file = source.path != "-" and (given_path.is_file() or given_path.is_dir())
-    main_path = paths.project() / main.label if is_stock else paths.expand_user(main.label)
-    new_path = unused_path(original.name, posixpath.splitext(main.path)[1])
+    main_text = config.files[0]
+    main = _locate_main_file(source, main_text, original.name)
 
     changes: Changes = {}
     notes = []
@@ -63,20 +72,20 @@ def edit_config_files(
         file_edits = [edit for edit in config_edits if edit.file == file.path]
         if not file_edits:
             continue
-        if file is main and not is_users_file:
+        if file is main_text and main.copy_reason:
             _refuse_to_copy_credentials(config)
-            changes[new_path] = edit_config(config.program, file.text, file_edits)
-            notes.append(_new_file_note(new_path.name, is_stock=is_stock))
+            changes[main.patched_path] = edit_config(config.program, file.text, file_edits)
+            name = main.patched_path.name
+            notes.append(f"The patched config is the new file {name}, because {main.copy_reason}.")
         else:
             path = paths.expand_user(file.label)
             changes[path] = edit_config(config.program, read_exact(path), file_edits)
 
-    # A new main file is still read in the old one's folder, where its includes are.
     contents = {path: encode_for(path, text) for path, text in changes.items()}
-    main_content = contents.get(main_path if is_users_file else new_path, main.text.encode())
+    main_content = contents.get(main.patched_path, main_text.text.encode())
     with overlaid(contents):
-        main_file = TextFile("", main.label, decode(main_content, main.label))
-        rendered = wrap_config(main_file, main_path.parent, source, original.name)
+        patched_main = TextFile("", main_text.label, decode(main_content, main_text.label))
+        rendered = wrap_config(patched_main, main.folder, source, original.name)
     _check_configs(apply_edits(original, source, config_edits), rendered, source)
 
     patched = read_config(rendered, source)
@@ -84,6 +93,21 @@ def edit_config_files(
     notes += map(_pod_note, pod_edits)
     notes += _state_notes(config, patched, pod_edits)
     return EditedInput(changes, notes, draft, edits)
+
+
+def _locate_main_file(source: ShipperInput, main: TextFile, name: str) -> _MainFile:
+    given_path = paths.expand_user(source.path)
+    is_stdin = source.path == "-"
+    new_path = unused_path(name, posixpath.splitext(main.path)[1])
+
+    if not is_stdin and not exists(given_path):  # The input names a config that comes with the lab.
+        folder = (paths.project() / main.label).parent
+        return _MainFile(folder, new_path, "a stock shipper's files belong to the lab")
+
+    path = paths.expand_user(main.label)
+    if not is_stdin and (given_path.is_file() or given_path.is_dir()):
+        return _MainFile(path.parent, path, copy_reason=None)
+    return _MainFile(path.parent, new_path, "the config came from a pipe")
 
 
 def _refuse_to_copy_credentials(config: ShipperConfig) -> None:
@@ -94,8 +118,8 @@ def _refuse_to_copy_credentials(config: ShipperConfig) -> None:
 
 
 def _check_configs(expected: Draft, rendered: Draft, source: ShipperInput) -> None:
-    # The DaemonSet does not count. It is the lab's own, and gets a volume for each folder in which
-    # the config keeps state.
+    # Ignore the DaemonSet. It is the lab's own, and gets a volume for each folder in which the
+    # config keeps state.
     objects = [item for item in rendered.objects if item["kind"] != "DaemonSet"]
     objects += [item for item in expected.objects if item["kind"] == "DaemonSet"]
     if sentences := differences(expected, replace(rendered, objects=objects), source):
@@ -104,18 +128,10 @@ def _check_configs(expected: Draft, rendered: Draft, source: ShipperInput) -> No
 
 def _without_mounted_volumes(edits: list[PodEdit], config: ShipperConfig) -> list[PodEdit]:
     """Leave out the volumes that the lab's pod already has for the patched config."""
-    mounted_paths = {path for path, _, _ in config.container.mounts()}
+    mounted_paths = {mount.path for mount in config.container.mounts()}
     volumes = [edit for edit in edits if isinstance(edit, AddVolume)]
     mounted = [volume for volume in volumes if volume.mount_path in mounted_paths]
     return [edit for edit in edits if edit not in mounted]
-
-
-def _new_file_note(name: str, *, is_stock: bool) -> str:
-    if is_stock:
-        reason = "a stock shipper's files belong to the lab"
-    else:
-        reason = "the config came from a pipe"
-    return f"The patched config is the new file {name}, because {reason}."
 
 
 def _pod_note(edit: PodEdit) -> str:

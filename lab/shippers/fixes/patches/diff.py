@@ -32,9 +32,13 @@ class ChangedFile:
     old: bytes | None = field(repr=False)
     new: bytes = field(repr=False)
 
-    def decoded(self) -> tuple[str, str]:
-        """Return the old and the new text, with Unix line ends."""
-        return decode(self.old or b"", str(self.path)), decode(self.new, str(self.path))
+    @property
+    def old_text(self) -> str:
+        return decode(self.old or b"", str(self.path))
+
+    @property
+    def new_text(self) -> str:
+        return decode(self.new, str(self.path))
 
 
 def folder_to_apply_in(files: Sequence[ChangedFile]) -> Path:
@@ -60,19 +64,18 @@ def git_diff(files: Sequence[ChangedFile], folder: Path) -> bytes:
 
 def readable_diff(files: Sequence[ChangedFile], folder: Path, secrets: Iterable[str]) -> str:
     """Return the diff with `***` for these secrets, and for any credential in the files."""
-    texts = [file.decoded() for file in files]
     hidden = set(secrets)
-    for old_text, new_text in texts:
-        hidden |= _secrets_in(old_text) | _secrets_in(new_text)
+    for file in files:
+        hidden |= _secrets_in(file.old_text) | _secrets_in(file.new_text)
 
     # A diff may show only some lines of a secret, and a YAML block indents them.
     secret_lines = {line.strip() for secret in hidden for line in secret.splitlines()}
     hidden |= {line for line in secret_lines if len(line) >= SECRET_LENGTH_MIN}
 
     parts = []
-    for file, (old_text, new_text) in zip(files, texts, strict=True):
+    for file in files:
         parts.append(_header(file, folder, in_ascii=False))
-        lines = _hunk_lines(old_text.encode(), new_text.encode())
+        lines = _hunk_lines(file.old_text.encode(), file.new_text.encode())
         parts += [_redact_line(line.decode(), hidden) for line in lines]
     return "".join(parts)
 
@@ -82,7 +85,8 @@ def _redact_line(line: str, secrets: set[str]) -> str:
     if line.startswith(("@", "\\")):
         return line
     sign = line[0]
-    return sign + redact(line[1:-1], secrets) + "\n"
+    content = line[1:].removesuffix("\n")
+    return f"{sign}{redact(content, secrets)}\n"
 
 
 def _secrets_in(text: str) -> set[str]:
@@ -113,7 +117,7 @@ def _header(file: ChangedFile, folder: Path, *, in_ascii: bool) -> str:
 
 
 def _quote_like_git(name: str) -> str:
-    """Put quotes around an unusual name, with an octal escape for each byte that needs one."""
+    r"""Quote an unusual name, with octal escapes: `a/é.yaml` becomes `"a/\303\251.yaml"`."""
     if re.fullmatch(r"[\w./+@=,-]+", name, flags=re.ASCII):
         return name
     escaped = re.sub(rb'[^ -~]|["\\]', lambda byte: b"\\%03o" % ord(byte[0]), os.fsencode(name))

@@ -1,8 +1,12 @@
 """Writes edits as a kustomize patch for the rendered objects.
 
 This is the last resort, for an input whose own files cannot express the edits. The patch is a new
-folder with a kustomization, and with a patch file for each object that changes. The user renders
-the input into that folder, and applies what kustomize makes of it.
+folder. The user renders the input into it as rendered.yaml, and applies what kustomize builds:
+
+    agent-fix/
+        kustomization.yaml
+        configmap-agent.yaml    the new config
+        daemonset-agent.yaml    new volumes and variables
 """
 
 import json
@@ -35,10 +39,19 @@ RENDERED_FILE = "rendered.yaml"
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _PatchFile:
-    """Holds a strategic merge patch, which is an object, or a JSON patch, which is a list."""
+    """Holds a strategic merge patch, which is an object, or a JSON patch, which is a list.
+
+    `target` selects the object to patch. It is None if the patch itself identifies that object.
+    """
 
     name: str
     content: Object | list[Object]
+    target: dict[str, str] | None
+
+    @property
+    def entry(self) -> Object:
+        """Return the file's entry in the kustomization's `patches`."""
+        return {"path": self.name, "target": self.target} if self.target else {"path": self.name}
 
 
 def kustomize_patch(
@@ -46,38 +59,24 @@ def kustomize_patch(
 ) -> Changes:
     """Return the files of a kustomization that turns the original objects into the expected ones.
 
-    Kustomize fails if a patched object is missing, but it silently skips a patch with a `target`.
-    So a patch gets one only if it must: if it is a JSON patch, or if the namespace is unknown. An
-    object with only such patches also gets a *guard*: a replacement that fails if it is missing.
-
     Raises:
         Refused: a file would have a secret.
     """
     guessed_namespace = guessed_names(source, original).get("namespace")
-    contents = {}
-    entries = []
+    files: list[_PatchFile] = []
     guards = []
     for item in expected.objects:
-        kind, namespace, name = identity(item)
-        before = original.find(kind, namespace, name)
+        before = original.find(*identity(item))
         if before is None or before == item:
             continue
 
-        is_namespace_known = namespace != guessed_namespace
-        target = _selector(original, item)
-        item_entries: list[Object] = []
-        for file in _patch_files(before, item, namespace if is_namespace_known else ""):
-            contents[file.name] = file.content
-            if is_namespace_known and not isinstance(file.content, list):
-                item_entries.append({"path": file.name})
-            else:
-                item_entries.append({"path": file.name, "target": target})
+        selector = _selector(original, item)
+        item_files = list(_patch_files(before, item, selector, guessed_namespace))
+        files += item_files
+        if item_files and all(file.target for file in item_files):
+            guards.append(_guard(selector))
 
-        entries += item_entries
-        if item_entries and all("target" in entry for entry in item_entries):
-            copy_to_itself = {"select": target, "fieldPaths": ["metadata.name"]}
-            guards.append({"source": target, "targets": [copy_to_itself]})
-
+    contents = {file.name: file.content for file in files}
     secrets = secrets_to_keep_out(source, original, config)
     if any(has_secret(text, secrets) for text in strings(contents)):
         raise Refused(
@@ -88,16 +87,24 @@ def kustomize_patch(
         )
 
     folder = unused_path(f"{original.name}-fix")
-    changes = {folder / "kustomization.yaml": _kustomization_text(entries, guards)}
+    changes = {folder / "kustomization.yaml": _kustomization_text(files, guards)}
     return changes | {folder / name: _to_yaml(content) for name, content in contents.items()}
 
 
-def _kustomization_text(patch_entries: list[Object], guards: list[Any]) -> str:
+def _guard(selector: dict[str, str]) -> Object:
+    """Return a replacement that copies an object's name onto itself, and fails if it is missing.
+
+    Kustomize would silently skip a patch whose `target` matches nothing.
+    """
+    return {"source": selector, "targets": [{"select": selector, "fieldPaths": ["metadata.name"]}]}
+
+
+def _kustomization_text(files: list[_PatchFile], guards: list[Object]) -> str:
     kustomization = {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
         "resources": [RENDERED_FILE],
-        "patches": patch_entries,
+        "patches": [file.entry for file in files],
     }
     text = _to_yaml(kustomization)
     if guards:
@@ -120,11 +127,18 @@ def _selector(original: Draft, item: Object) -> dict[str, str]:
     return selector
 
 
-def _patch_files(before: Object, after: Object, namespace: str) -> Iterator[_PatchFile]:
-    """Yield the patches of one ConfigMap, Secret or workload. An empty namespace is left out."""
-    kind = after["kind"]
-    name = after["metadata"]["name"]
-    merge_patch = new_object(kind, namespace, name, after["apiVersion"])
+def _patch_files(
+    before: Object, after: Object, selector: dict[str, str], guessed_namespace: str | None
+) -> Iterator[_PatchFile]:
+    """Yield the patches of one ConfigMap, Secret or workload."""
+    kind, namespace, name = identity(after)
+    if namespace == guessed_namespace:
+        # The user's cluster has another namespace, so only a target can find the object there.
+        merge_patch = new_object(kind, "", name, after["apiVersion"])
+        merge_target = selector
+    else:
+        merge_patch = new_object(kind, namespace, name, after["apiVersion"])
+        merge_target = None
 
     if kind in ("ConfigMap", "Secret"):
         field = text_field(kind)
@@ -132,15 +146,15 @@ def _patch_files(before: Object, after: Object, namespace: str) -> Iterator[_Pat
         if kind == "Secret":  # The new text is in `stringData`, and null deletes the encoded one.
             merge_patch["data"] = dict.fromkeys(changed_texts)
         merge_patch[field] = changed_texts
-        yield _PatchFile(_file_name(kind.lower(), name), merge_patch)
+        yield _PatchFile(_file_name(kind.lower(), name), merge_patch, merge_target)
         return
 
     # The JSON patch comes first, because a strategic merge may reorder the containers.
     if operations := _argument_operations(pod_spec(before), pod_spec(after)):
-        yield _PatchFile(_file_name("arguments", name), operations)
+        yield _PatchFile(_file_name("arguments", name), operations, selector)
     if pod := _pod_additions(pod_spec(before), pod_spec(after)):
         merge_patch["spec"] = {"template": {"spec": pod}}
-        yield _PatchFile(_file_name(kind.lower(), name), merge_patch)
+        yield _PatchFile(_file_name(kind.lower(), name), merge_patch, merge_target)
 
 
 def _file_name(prefix: str, object_name: str) -> str:

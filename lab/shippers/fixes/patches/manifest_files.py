@@ -1,21 +1,22 @@
 """Puts edits into the manifests and generator files from which the shipper's objects come.
 
 With kustomize, a base and its overlays may each have a copy of the config or of the DaemonSet, and
-only one of them takes effect. The lab lists the possible places of each. It then tries their
-combinations, beginning with the most likely one, until the input renders the intended objects.
+only one of them takes effect. The lab finds all copies, and tries their combinations, beginning
+with the most likely one, until the input renders the intended objects.
 """
 
 import itertools
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section
-from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.logs.formats.tree import KeyPath
 from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs.draft import text_field, title
 from lab.shippers.fixes.changes import Changes, FindDifferences, NotExpressible, read_exact
@@ -43,21 +44,11 @@ class _WrittenObject:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class _ConfigTarget:
-    """Locates a config: at `path` in a YAML document, or in the whole file if `path` is None."""
+class _Candidate:
+    """Holds one copy of a config or of the DaemonSet, as a file and the edit of its text."""
 
-    program: str
-    edits: Sequence[ConfigEdit]
     file: Path
-    document: int = 0
-    path: KeyPath | None = None
-
-    def edit(self, text: str) -> str:
-        if self.path is None:
-            return edit_config(self.program, text, self.edits)
-        old_config = value_at(parse_yaml(text, self.document), self.path)
-        new_config = edit_config(self.program, old_config, self.edits)
-        return edit_yaml(text, "set", self.path, new_config, document=self.document)
+    edit: Callable[[str], str]
 
 
 def edit_manifests(
@@ -66,34 +57,20 @@ def edit_manifests(
     edits: Sequence[Edit],
     find_differences: FindDifferences,
 ) -> Changes:
-    """Return the changes at the first places that give the intended objects.
-
-    `files` are those that were read for the input. `find_differences` renders each attempt.
+    """Return the first changes of the input's `files` for which `find_differences` finds none.
 
     Raises:
         NotExpressible: the files lack the config or the DaemonSet, or something overrides an edit.
     """
     texts = _read_texts(files)
-    objects = [item for file, text in texts.items() for item in _objects_in(file, text)]
-
-    targets_by_config = []
-    for file in config.files:
-        file_edits = [edit for edit in only_config_edits(edits) if edit.file == file.path]
-        if file_edits:
-            targets_by_config.append(_find_config(config.program, file, file_edits, texts, objects))
-    pod_edits = only_pod_edits(edits)
-    daemon_sets = _find_daemon_sets(config, objects) if pod_edits else [None]  # None edits no pod.
+    attempts = _combinations(config, edits, texts)
 
     errors = []
-    attempts = itertools.product(daemon_sets, itertools.product(*targets_by_config))
-    for daemon_set, targets in itertools.islice(attempts, ATTEMPTS_MAX):
+    for candidates in itertools.islice(attempts, ATTEMPTS_MAX):
         edited = dict(texts)
         try:
-            for target in targets:
-                edited[target.file] = target.edit(edited[target.file])
-            if daemon_set:
-                text = edited[daemon_set.file]
-                edited[daemon_set.file] = _edit_pod(text, daemon_set, config, pod_edits)
+            for candidate in candidates:
+                edited[candidate.file] = candidate.edit(edited[candidate.file])
         except Refused as error:
             errors.append(NotExpressible(f"the lab {error.failure}: {error.cause}"))
             continue
@@ -104,6 +81,28 @@ def edit_manifests(
             return changes
         errors.append(NotExpressible.of_differences(differences))
     raise errors[0]
+
+
+def _combinations(
+    config: ShipperConfig, edits: Sequence[Edit], texts: dict[Path, str]
+) -> Iterator[Sequence[_Candidate]]:
+    """Yield each way to pick one copy of every config file, and of the DaemonSet, to be edited."""
+    objects = [item for file, text in texts.items() for item in _objects_in(file, text)]
+
+    copies_by_config = []
+    for file in config.files:
+        file_edits = [edit for edit in only_config_edits(edits) if edit.file == file.path]
+        if file_edits:
+            edit_text = partial(edit_config, config.program, edits=file_edits)
+            copies_by_config.append(_find_config(file, edit_text, texts, objects))
+
+    pod_edits = only_pod_edits(edits)
+    if not pod_edits:
+        yield from itertools.product(*copies_by_config)
+        return
+    for daemon_set in _find_daemon_sets(config, objects):
+        pod = _Candidate(daemon_set.file, partial(_edit_pod, daemon_set, config, pod_edits))
+        yield from itertools.product(*copies_by_config, [pod])
 
 
 def _read_texts(files: Sequence[Path]) -> dict[Path, str]:
@@ -136,42 +135,49 @@ def _unwrap_lists(tree: Any, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Obje
 
 
 def _find_config(
-    program: str,
     config_file: TextFile,
-    edits: Sequence[ConfigEdit],
+    edit_text: Callable[[str], str],
     texts: dict[Path, str],
     objects: Sequence[_WrittenObject],
-) -> list[_ConfigTarget]:
+) -> list[_Candidate]:
     """Find a config by its text, because a kustomization may have renamed its ConfigMap."""
     wanted = to_unix(config_file.text).strip()
 
     def is_config(text: Any) -> bool:
         return isinstance(text, str) and to_unix(text).strip() == wanted
 
-    targets = [_ConfigTarget(program, edits, file) for file in texts if is_config(texts[file])]
+    candidates = [_Candidate(file, edit_text) for file, text in texts.items() if is_config(text)]
     for item in objects:
         field = text_field(str(item.content.get("kind")))
         for key, text in section(item.content, field).items():
             if is_config(text):
-                path = (*item.path, field, key)
-                targets.append(_ConfigTarget(program, edits, item.file, item.document, path))
+                edit = partial(_edit_embedded, item.document, (*item.path, field, key), edit_text)
+                candidates.append(_Candidate(item.file, edit))
 
-    if not targets:
+    if not candidates:
         raise NotExpressible(f"none of your files has {config_file.label} as plain text")
-    return targets
+    return candidates
+
+
+def _edit_embedded(
+    document: int, path: KeyPath, edit_text: Callable[[str], str], manifest: str
+) -> str:
+    """Edit a config that is a string in a manifest, such as at `("data", "fluent-bit.conf")`."""
+    old_config = value_at(parse_yaml(manifest, document), path)
+    return edit_yaml(manifest, "set", path, edit_text(old_config), document=document)
 
 
 def _find_daemon_sets(
     config: ShipperConfig, objects: Sequence[_WrittenObject]
-) -> Sequence[_WrittenObject | None]:
-    """Return the DaemonSets with the shipper's container: whole ones first, then by name."""
+) -> list[_WrittenObject]:
+    """Return the DaemonSets that have the shipper's container, with the most likely one first."""
     workload = config.container.workload
     container_name = config.container.spec["name"]
 
     def rank(daemon_set: _WrittenObject) -> tuple[bool, bool, int]:
         is_patch = not section(daemon_set.content, "spec", "selector")
         name = str(section(daemon_set.content, "metadata").get("name"))
-        # A kustomization may have added a prefix or a suffix, so the longest part is the closest.
+        # A kustomization may have renamed "agent" to "prod-agent", so the longest part fits best.
         is_part_of_name = name in workload["metadata"]["name"]
         return is_patch, not is_part_of_name, -len(name)
 
@@ -188,7 +194,7 @@ def _container_names(daemon_set: Object) -> list[Any]:
 
 
 def _edit_pod(
-    text: str, daemon_set: _WrittenObject, config: ShipperConfig, edits: Sequence[PodEdit]
+    daemon_set: _WrittenObject, config: ShipperConfig, edits: Sequence[PodEdit], text: str
 ) -> str:
     # An overlay may have added containers, so the shipper's index in the file can differ from the
     # rendered one.

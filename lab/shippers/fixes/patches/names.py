@@ -1,8 +1,8 @@
 """Checks that a chart's patch does not depend on a name that the lab has made up.
 
 Helm needs a release name and a namespace, and the lab guesses them if the input gives none. A patch
-that contains such a guess would match nothing in the user's cluster. The patch is therefore tried
-again under other names.
+for the DaemonSet "GUESSED-fluent-bit" would match nothing in the user's cluster. The patch is
+therefore tried again under other names.
 """
 
 from collections.abc import Callable, Iterable
@@ -19,7 +19,7 @@ _TITLES = {"release": "the release's name", "namespace": "the namespace"}
 
 
 def guessed_names(source: ShipperInput, draft: Draft) -> dict[str, str]:
-    """Return the `release` and the `namespace` of a chart, as far as the lab has guessed them."""
+    """Return those names of a chart that the lab has guessed, such as `{"release": "agent"}`."""
     release = draft.release
     if release is None:
         return {}
@@ -59,6 +59,7 @@ def check_names(
         needed = [field for field in guessed if not survives_renaming([field])]
         raise _ask_for_names(draft, needed or list(guessed))
 
+    # The patch depends only on names that the user gave.
     names = {"release": draft.release.name, "namespace": draft.release.namespace}
     given = [f"the {field} {name}" for field, name in names.items() if field not in guessed]
     return [f"The patch fits only {join_with_and(given)}."]

@@ -1,8 +1,8 @@
-"""Turns edits into a checked patch for the files from which an input comes, and writes that patch.
+"""Turns edits into a checked patch for the user's files, and writes that patch.
 
-`config_files` edits a config that is given alone, and `placement` any other input. This module then
-tries the result under other names (`names`), hides the secrets in all messages, and wraps it up as
-a `Patch`. Only `write_patch` changes a file.
+`make_patch` changes the texts in memory, and checks the result by rendering it. It also checks that
+the patch does not depend on a guessed release name or namespace, and hides the secrets in all
+messages. Only `write_patch` changes a file.
 """
 
 import os
@@ -139,6 +139,7 @@ def _fits_other_names(
         return True
     renamed = replace(original, source=source, draft=draft, config=config)
 
+    # The config's edits may depend on the names. The pod's edits must be the same.
     config_edits = only_config_edits(find_edits(config) if find_edits else edited.edits)
     try:
         check = PatchCheck.for_edits(renamed, [*config_edits, *only_pod_edits(edited.edits)])

@@ -1,8 +1,10 @@
-"""Decides which files get the edits of an input with Kubernetes objects.
+"""Decides which files get the edits of an input that consists of Kubernetes objects.
 
-The user's own files come first: the manifests, or a chart's values and templates. If a chart takes
-no variables, the edits are tried again in a simpler form. The last resort is a kustomize patch.
-Each attempt is rendered, and counts only if it gives exactly the intended objects.
+There are three attempts, and the first one that renders exactly the intended objects wins:
+
+1. Edit the user's own files: the manifests, or a chart's values and templates.
+2. If a chart takes no environment variables, try again with a volume that needs none.
+3. Write a kustomize patch for the rendered objects.
 """
 
 from collections.abc import Sequence
@@ -30,7 +32,7 @@ from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddVariable, AddVolume, Edit, only_config_edits, only_pod_edits
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.patches import kustomize
-from lab.shippers.fixes.patches.check import differences, generated_places
+from lab.shippers.fixes.patches.check import differences, unstable_locations
 from lab.shippers.fixes.patches.edited_input import EditedInput
 from lab.shippers.fixes.patches.manifest_files import edit_manifests
 from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
@@ -60,7 +62,10 @@ class OriginalInput:
 
 @dataclass(slots=True, repr=False)
 class PatchCheck:
-    """Tests whether changes give the expected objects, and remembers those, to render them once."""
+    """Tests whether changes of the input's files give the expected objects.
+
+    Rendering is slow, so the result for changes that have passed is kept in `_accepted`.
+    """
 
     original: OriginalInput
     expected: Draft
@@ -85,8 +90,8 @@ class PatchCheck:
         # once more, and only now, so that the time has changed too.
         if sentences and original.draft.kind == "chart":
             again = read_input(original.source, original.helm, original.kubectl)
-            if generated := generated_places(original.draft, again, original.source):
-                sentences = differences(self.expected, actual, original.source, generated)
+            if unstable := unstable_locations(original.draft, again, original.source):
+                sentences = differences(self.expected, actual, original.source, unstable)
 
         if not sentences:
             self._accepted.append((dict(changes), actual))
@@ -160,8 +165,14 @@ def _find_changes(check: PatchCheck, edits: Sequence[Edit]) -> Changes:
 def _edit_chart(
     original: OriginalInput, edits: Sequence[Edit], find_differences: FindDifferences
 ) -> Changes:
-    programs = {"helm": original.helm, "kubectl": original.kubectl}
-    return edit_chart(original.source, original.config, edits, find_differences, **programs)
+    return edit_chart(
+        original.source,
+        original.config,
+        edits,
+        find_differences,
+        helm=original.helm,
+        kubectl=original.kubectl,
+    )
 
 
 def _edit_config_beside_chart(check: PatchCheck, edits: Sequence[Edit]) -> Changes:
@@ -188,7 +199,7 @@ def _edit_config_beside_chart(check: PatchCheck, edits: Sequence[Edit]) -> Chang
 def _without_subfolder(
     original: OriginalInput, edits: Sequence[Edit], volume: AddVolume
 ) -> EditedInput:
-    """Edit a chart that cannot take the variables which give each release its own subfolder."""
+    """Edit a chart without a subfolder such as `$(STATE_NAMESPACE)`, and without its variables."""
     simpler_edits: list[Edit] = []
     for edit in edits:
         if isinstance(edit, AddVariable) and f"$({edit.entry['name']})" in volume.subfolder:

@@ -24,17 +24,21 @@ def secrets_to_keep_out(source: ShipperInput, draft: Draft, config: ShipperConfi
     """Return the values of Secrets, and the credentials that none of the user's plain files has."""
     secrets = draft.secrets | secret_values(draft) | _credentials_in_set_options(source)
     configs_in_secrets = _config_texts_in_secrets(config)
-    is_piped = any(
-        name == "-" or name.startswith("/dev/") for name in (source.path, *source.values)
-    )
-    set_entries = [entry.replace("\\", "") for entry in source.set_values]
 
-    for credential in config_credentials(config):
-        if configs_in_secrets or is_piped or any(credential in entry for entry in set_entries):
-            secrets.add(credential)
+    credentials = config_credentials(config)
+    if configs_in_secrets or _is_piped(source):
+        secrets |= credentials
+    else:
+        for entry in source.set_values:
+            unescaped = entry.replace("\\", "")
+            secrets |= {credential for credential in credentials if credential in unescaped}
 
     # A config as a whole may be copied even from a Secret, as long as it has no credential.
     return secrets - configs_in_secrets
+
+
+def _is_piped(source: ShipperInput) -> bool:
+    return any(name == "-" or name.startswith("/dev/") for name in (source.path, *source.values))
 
 
 def _config_texts_in_secrets(config: ShipperConfig) -> set[str]:
