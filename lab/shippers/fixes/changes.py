@@ -1,7 +1,7 @@
-"""Handles *changes*: the new texts of the user's files, before anything is written.
+"""Reads the user's files exactly, and renders an input with new texts for some of them.
 
 A patch must keep every byte that it does not mean to change, so files are read with their byte
-order mark and line ends. To check a patch, the input is rendered as if the changes were written.
+order mark and line ends. To check a patch, the input is rendered as if it had been written.
 """
 
 import codecs
@@ -18,6 +18,7 @@ from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.wrappers.renderer import FindProgram
 
 Changes = dict[Path, str]
+"""This holds the new text of each changed or new file, before anything is written."""
 FindDifferences = Callable[[Changes], list[str]]
 """This renders the input with changes, and describes each difference from the intended result."""
 
@@ -73,7 +74,7 @@ def _encoding_of(content: bytes) -> str:
     for mark, encoding in _ENCODING_BY_MARK.items():
         if content.startswith(mark):
             return encoding
-    return json.detect_encoding(content)
+    return json.detect_encoding(content)  # It recognizes UTF-16 and UTF-32 by their zero bytes.
 
 
 def unused_path(stem: str, suffix: str = "") -> Path:

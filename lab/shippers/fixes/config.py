@@ -1,8 +1,8 @@
 """Finds the shipper's config and container in an input, as the user wrote them.
 
-A *draft* is an input that has been rendered into Kubernetes objects. For a test, the lab goes on to
-adapt these objects to its own cluster. A patch is for the user's cluster, so the fixes look at the
-draft before that.
+An input is a Helm chart, some manifests, or a config file alone. Rendering it gives a `Draft`: a
+list of Kubernetes objects. For a test, the lab goes on to adapt these objects to its own cluster. A
+patch is meant for the user's cluster, so the fixes look at the draft before that step.
 """
 
 from copy import deepcopy
@@ -34,7 +34,7 @@ class ShipperConfig:
         variables: the variables that the program sees, with those of `--set`.
         tree: the merged settings, or None if the lab cannot edit this program's config.
         image: the image that the user deploys. A config file alone has that of `--image`, or none.
-        is_named: whether the input gives its name and its namespace. Otherwise the lab chose them.
+        is_named: whether the input gives its name and its namespace, so that neither is a guess.
     """
 
     program: str
@@ -106,9 +106,9 @@ def _set_variables_everywhere(draft: Draft, source: ShipperInput) -> None:
 
 
 def _same_container_in(draft: Draft, container: Container) -> Container:
-    workload = next(
-        item for item in draft.objects if identity(item) == identity(container.workload)
-    )
+    """Return the container of `draft` that corresponds to a container in a copy of it."""
+    wanted = identity(container.workload)
+    workload = next(item for item in draft.objects if identity(item) == wanted)
     specs = pod_spec(workload)["containers"]
     spec = next(spec for spec in specs if spec["name"] == container.spec["name"])
     return Container(draft, workload, spec)

@@ -1,7 +1,12 @@
-"""Separates a deployment from its other versions, so that they can run side by side.
+"""Makes copies of a deployment that can run side by side on the same nodes.
 
-The proof of a patch runs the original, the patched deployment, and one version without each fix,
-all on the same nodes. Each copy gets its own topics, state, namespaces and cluster-wide objects.
+To prove a patch, the lab runs the original shipper, the patched one, and one variant without each
+fix, all at once. A copy with the name "patched" gets its own:
+
+- Kafka topics: `logs` becomes `patched.logs`.
+- State on the node: the hostPath /var/lib/agent becomes /var/lib/agent-patched.
+- Cluster-wide objects: the ClusterRole `agent` becomes `agent-patched`.
+- Namespace: `shipper-patched`.
 """
 
 from dataclasses import replace
@@ -58,13 +63,10 @@ def _rename_state_volumes(config: ShipperConfig, name: str) -> None:
 
 def _free_host_ports(pod: Object, substitutions: list[str]) -> None:
     """Remove the pod's use of the node's ports, which only one copy could have."""
-    used_host_ports = bool(pod.pop("hostNetwork", False))
+    removed = [pod.pop("hostNetwork", None)]
     for spec in containers(pod):
-        for port in spec.get("ports", ()):
-            if port.pop("hostPort", None):
-                used_host_ports = True
-
-    if used_host_ports:
+        removed += [port.pop("hostPort", None) for port in spec.get("ports", ())]
+    if any(removed):
         substitutions.append("Its pods use no port of the node.")
 
 
@@ -86,22 +88,16 @@ def _rename_cluster_objects(objects: list[Object], pod: Object, name: str) -> No
 
 
 def _rename_namespaces(objects: list[Object], shipper_namespace: str, name: str) -> None:
-    """Move the shipper to the namespace `shipper-NAME`, and the others to numbered ones."""
-    new_names = {shipper_namespace: f"shipper-{name}"}
-
-    def new_name(namespace: str) -> str:
-        return new_names.setdefault(namespace, f"shipper-{name}-{len(new_names)}")
-
-    references = [item["metadata"] for item in objects]
+    """Rename the shipper's namespace to `shipper-NAME`, and others to `shipper-NAME-1`, etc."""
+    holders = [item["metadata"] for item in objects]
     for binding in _role_bindings(objects):
-        references += binding.get("subjects", ())
-    for reference in references:
-        if reference.get("namespace"):
-            reference["namespace"] = new_name(reference["namespace"])
+        holders += binding.get("subjects", ())
+    references = [(holder, "namespace") for holder in holders if holder.get("namespace")]
+    references += [(item["metadata"], "name") for item in objects if item["kind"] == "Namespace"]
 
-    for item in objects:
-        if item["kind"] == "Namespace":
-            item["metadata"]["name"] = new_name(item["metadata"]["name"])
+    new_names = {shipper_namespace: f"shipper-{name}"}
+    for holder, key in references:
+        holder[key] = new_names.setdefault(holder[key], f"shipper-{name}-{len(new_names)}")
 
 
 def _role_bindings(objects: list[Object]) -> list[Object]:

@@ -64,20 +64,27 @@ def _parse(program: str, text: str, *, is_list: bool) -> Any:
 
 
 def _split_off_component(tree: Any, path: KeyPath) -> tuple[str, KeyPath]:
-    """Return the title of the component into which a path leads, and the rest of the path."""
-    parent = tree
-    parent_key = "inputs"  # A further file of Filebeat is a list of inputs.
-    for depth, key in enumerate(path, start=1):
-        # Both "Inputs" and "filebeat.inputs" give "input".
-        kind = parent_key.rpartition(".")[2].lower().removesuffix("s")
-        if isinstance(key, str) and parent_key in _NAMED_BY_KEY:
-            return f"{kind} {key}", path[depth:]
+    """Return the title of the component into which a path leads, and the rest of the path.
 
-        child = value_at(parent, (key,))
-        if isinstance(key, int) and isinstance(child, dict):
-            return f"{kind} {_name_of_item(parent, key)}", path[depth:]
-        parent = child
-        parent_key = str(key)
+    For example:
+
+        ("exporters", "kafka", "topic")      ->  "exporter kafka", ("topic",)
+        ("pipeline", "inputs", 0, "db")      ->  "input tail", ("db",)
+        ("service", "flush")                 ->  "service", ("flush",)
+    """
+    for depth, key in enumerate(path):
+        # A file that is a list as a whole holds further inputs of Filebeat.
+        group = str(path[depth - 1]) if depth > 0 else "inputs"
+        kind = (
+            group.rpartition(".")[2].lower().removesuffix("s")
+        )  # "filebeat.inputs" gives "input".
+        rest = path[depth + 1 :]
+
+        if isinstance(key, str) and group in _NAMED_BY_KEY:
+            return f"{kind} {key}", rest
+        components = value_at(tree, path[:depth])
+        if isinstance(key, int) and isinstance(value_at(components, (key,)), dict):
+            return f"{kind} {_name_of_item(components, key)}", rest
 
     if path[0] == "service":
         return "service", path[1:]
@@ -90,8 +97,8 @@ def _name_of_item(components: list[Any], index: int) -> str:
     plugin = _plugin_of(components[index]) or index + 1
 
     label = settings.get("alias") or settings.get("id")
-    has_namesake = sum(_plugin_of(component) == plugin for component in components) > 1
-    if has_namesake and not label:
+    is_ambiguous = sum(_plugin_of(component) == plugin for component in components) > 1
+    if is_ambiguous and not label:
         label = settings.get("tag") or settings.get("match")
     return f"{plugin} ({label})" if label else f"{plugin}"
 

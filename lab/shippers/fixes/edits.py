@@ -1,8 +1,9 @@
-"""Defines fixes and their edits.
+"""Defines the fixes against lost log lines, and the edits of which they consist.
 
 An *edit* changes one setting of a shipper's config (`ConfigEdit`), or one field of its pod. A *fix*
-holds the edits that remove one cause of lost lines. A *choice* is a cost that some fixes have, and
-that the user must accept with `--allow`.
+holds the edits that remove one cause of lost lines: "disk-buffer", for example, sets Fluent Bit's
+`storage.path` and adds a volume for it. A *choice* is a cost that some fixes have, and that the
+user must accept with `--allow`.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -90,13 +91,13 @@ class OutageLimit:
     """Holds the length of an outage after which a patched shipper can lose lines.
 
     Args:
-        reason: a clause that says what happens then.
+        reason: a clause that says what happens then, such as "the buffer of 1 GB is full".
         lifted_by: the name of the fix that removes this limit, if there is one.
     """
 
     seconds: float
     reason: str
-    lifted_by: str = ""
+    lifted_by: str | None = None
 
 
 LOKI_LIMIT = OutageLimit(
@@ -123,11 +124,11 @@ class Fix:
         choices: what the user must allow.
         buffer_bytes: the limit of the buffer that the fix adds or enlarges, or 0.
         outage_limits: what else ends the outage that this buffer can hold.
-        version_min: the oldest version of the program that has these settings, or empty for any.
+        version_min: the oldest version of the program that has these settings, or None for any.
             If the image is older, the fix has no edits.
-        untested: short lines for further edits that no test line passes, or that no scenario can
-            prove. No patch has these edits.
-        is_manual: whether a setting helps that the lab cannot write. The note names it.
+        untested: descriptions of further edits that are advisable, but that no test can prove,
+            such as "output kafka: required_acks -1". They are left out of the patch.
+        is_manual: whether the user must make the change by hand, as the note explains.
     """
 
     name: str
@@ -138,7 +139,7 @@ class Fix:
     choices: tuple[Choice, ...] = ()
     buffer_bytes: int = 0
     outage_limits: tuple[OutageLimit, ...] = ()
-    version_min: str = ""
+    version_min: str | None = None
     untested: tuple[str, ...] = ()
     is_manual: bool = False
 
@@ -180,7 +181,7 @@ def only_pod_edits(edits: Iterable[Edit]) -> list[PodEdit]:
 
 
 def untested_of(fixes: Iterable[Fix]) -> list[str]:
-    """Return the lines for the untested edits of the fixes in order, each once."""
+    """Return the descriptions of the fixes' untested edits in order, each once."""
     return list(dict.fromkeys(line for fix in fixes for line in fix.untested))
 
 

@@ -1,4 +1,4 @@
-"""Applies edits to an input's rendered objects: its ConfigMaps, Secrets and DaemonSet.
+"""Applies edits to an input's rendered Kubernetes objects: its ConfigMaps, Secrets and DaemonSet.
 
 The result is what the fixes intend, whichever files the objects came from. The lab tests these
 objects, and accepts a patch only if the patched files render the same ones.
@@ -81,9 +81,10 @@ def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Dr
 def _objects_by_assigned_identity(
     draft: Draft, source: ShipperInput
 ) -> dict[tuple[str, str, str], Object]:
-    """Return a draft's objects by the identities that they get in `read_config`.
+    """Return a draft's objects by the kind, namespace and name that they have in `read_config`.
 
-    That function gives each object a namespace, which the draft's own objects must not get.
+    That function fills in missing namespaces, which must not end up in the draft. So the namespaces
+    are assigned to copies, and each copy leads back to its original.
     """
     assigned = copy_draft(draft)
     pairs = zip(assigned.objects, draft.objects, strict=True)
@@ -91,6 +92,7 @@ def _objects_by_assigned_identity(
 
     selection.remove_generated_objects(assigned)
     assign_namespaces(assigned, source.namespace)
+    # Reversed, so that the first of two objects with the same identity wins.
     return {identity(copy): original_by_copy[id(copy)] for copy in reversed(assigned.objects)}
 
 
@@ -147,9 +149,9 @@ def _add_volume(container: Container, edit: AddVolume) -> list[PodFieldChange]:
     addition = f"the volume {edit.name}"
 
     mount_path = posixpath.normpath(edit.mount_path)
-    mounted_path, _, mounted_volume = container.mount_of(mount_path)
-    if mounted_path == mount_path:
-        if _has_fields(mounted_volume, source):
+    existing_mount = container.mount_of(mount_path)
+    if existing_mount.path == mount_path:
+        if _has_fields(existing_mount.volume, source):
             return []
         cause = f"another volume is mounted at {mount_path}"
         raise _cannot_add(container, addition, cause, "mount that volume at another path")
@@ -193,10 +195,10 @@ def _add_argument(container: Container, argument: str) -> list[PodFieldChange]:
 def _add_variable(container: Container, entry: Object) -> list[PodFieldChange]:
     name = entry["name"]
     variables = container.spec.get("env") or ()
-    namesakes = [variable for variable in variables if variable["name"] == name]
-    if not namesakes:
+    existing = [variable for variable in variables if variable["name"] == name]
+    if not existing:
         return [PodFieldChange("append", _path_in(container, "env"), entry)]
-    if _has_fields(namesakes[-1], entry):
+    if _has_fields(existing[-1], entry):  # Of equal names, Kubernetes uses the last.
         return []
 
     cause = "it already has another value"

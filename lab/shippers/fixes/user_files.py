@@ -29,29 +29,23 @@ def own_chart_folder(release: Release) -> Path | None:
     return None if is_download else folder
 
 
-def read_user_lines(source: ShipperInput, draft: Draft, read: Sequence[Path]) -> list[str] | None:
-    """Return the lines of the user's files and options around a vendor's chart, without comments.
+def read_user_lines(
+    source: ShipperInput, draft: Draft, read_files: Sequence[Path]
+) -> list[str] | None:
+    """Return the lines that the user wrote around a vendor's chart, without comments.
 
-    `read` has the files that were read for the input. None means that every limit counts as the
-    user's: the input has no vendor's chart, or the lab cannot read all the user's files again.
+    `read_files` are the files that were read for the input. The result is None if the user must be
+    taken as the author of everything: there is no vendor's chart, or a file cannot be read again.
     """
     release = draft.release
     if release is None or "-" in (source.path, *source.values):
         return None
-
-    chart_path = real_path(Path(release.chart))
-    outside_chart = [file for file in read if not file.is_relative_to(chart_path)]
-    existing = [file for file in outside_chart if file.exists()]
-    files = [file for file in existing if not file.is_dir()]
-    if folder := own_chart_folder(release):
-        has_vendors_subchart = any(folder.glob("charts/*.tgz"))
-        if not has_vendors_subchart:
-            return None
-        chart_files = [file for file in folder.rglob("*") if file.suffix in _CHART_SUFFIXES]
-        files += [file for file in chart_files if file.is_file()]
+    own_chart = own_chart_folder(release)
+    if own_chart and not any(own_chart.glob("charts/*.tgz")):  # It has no vendor's subchart.
+        return None
 
     try:
-        texts = [read_exact(file) for file in files]
+        texts = [read_exact(file) for file in _user_files(release, own_chart, read_files)]
     except NotExpressible:
         return None
     texts += [file.text for file in release.values]
@@ -63,16 +57,27 @@ def read_user_lines(source: ShipperInput, draft: Draft, read: Sequence[Path]) ->
     return [line for line in lines if not line.lstrip().startswith("#")]
 
 
+def _user_files(release: Release, own_chart: Path | None, read_files: Sequence[Path]) -> list[Path]:
+    chart_path = real_path(Path(release.chart))
+    outside_chart = [file for file in read_files if not file.is_relative_to(chart_path)]
+    existing = [file for file in outside_chart if file.exists()]
+    files = [file for file in existing if not file.is_dir()]
+    if own_chart:
+        chart_files = [file for file in own_chart.rglob("*") if file.suffix in _CHART_SUFFIXES]
+        files += [file for file in chart_files if file.is_file()]
+    return files
+
+
 def sets_limit(lines: Sequence[str], limit: Setting) -> bool:
     """Return whether one of the user's lines may be the source of a limit.
 
-    A line counts if it has the limit's name in any spelling, such as "retryLimit" for
-    "Retry_Limit", or if it gives the limit's number to any key.
+    For the limit `Retry_Limit 5`, that is a line with its name in any spelling, such as
+    `retryLimit: 3`, or a line that assigns its number to any key, such as `attempts: 5`.
     """
     if "${" in str(limit.value):  # The variable's value can come from anywhere.
         return True
 
-    # The only switches that count as limits are those of retries, hence the stem "retr".
+    # A limit named `enabled` is always a switch for retries, so look for "retry" or "retries".
     key = str(limit.path[-1]).removeprefix("rdkafka.")
     name = "retr" if key == "enabled" else _only_letters(key)
     if any(name in _only_letters(line) for line in lines):

@@ -1,17 +1,15 @@
-"""Knows since which version a shipper has each setting that the fixes use.
+"""Tells which version of a shipper a fix needs, and compares it with the version of an image.
 
-A fix for an image that is too old loses its edits. If the lab cannot tell the user's version, or
-has tested another one, the result names the version that the patch needs.
-The version that a setting needs is a text, such as "1.8.0". That of an image is a `Version`, a
-tuple of numbers, which is empty if the image's tag does not show it.
+Versions are strings such as "1.8.0". For example, a fix that sets Fluent Bit's `scheduler.cap`
+needs "1.8.7", so it is not offered for the image `fluent/fluent-bit:1.8.1`.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 
 from lab.logs.formats.table import FORMATS
 from lab.logs.formats.tree import ConfigEdit
-from lab.logs.image_versions import Version, image_version, is_lower_bound, parse_version
+from lab.logs.image_versions import image_version, is_lower_bound, parse_version
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 
@@ -20,65 +18,65 @@ CONTAINER_OPERATOR = "0.101.0"
 MULTILINE_PARSER = "1.8.0"
 FILESTREAM_PARSERS = "7.17.0"
 
-_NO_MINIMUM = ""  # As in `Fix.version_min`, any version will do. This sorts before all versions.
-_ANY_EDIT = r".*"
-_VERSION_BY_PATTERN: Mapping[str, Mapping[str, str]] = {
+_OLDEST_PATCHABLE = {
+    "fluent-bit": "1.6.0",
+    "otel-collector": "0.96.0",
+    "filebeat": FILESTREAM_PARSERS,
+}
+_NEWER_SETTINGS = {
     "fluent-bit": {
-        _ANY_EDIT: "1.6.0",
         r"retry_limit no_limits|multiline\.parser": MULTILINE_PARSER,
         r"scheduler\.cap": "1.8.7",
         r"rdkafka\.batch\.size": "1.9.0",
         r"emitter_storage\.type": "1.9.10",
     },
     "otel-collector": {
-        _ANY_EDIT: "0.96.0",
         r"operators": CONTAINER_OPERATOR,
         r"stanza\.synchronouslogemitter": "0.122.0",
         r"block_on_overflow": "0.123.0",
         r"sending_queue\.(?:sizer|batch)": "0.130.0",
     },
-    "filebeat": {_ANY_EDIT: FILESTREAM_PARSERS},
+    "filebeat": {},
 }
-"""An edit needs a version if the pattern occurs in its `_searchable_text`, taken in lower case.
-The version for `_ANY_EDIT` is the oldest one that the lab can patch at all."""
+"""An edit needs a version if the pattern occurs in its lower-case text, which is a command-line
+argument or a setting such as "pipeline.outputs.0.retry_limit no_limits"."""
 
 
-def describe_version(config: ShipperConfig) -> str:
-    """Return the version in the user's image, which must be known, such as "3.1.7"."""
-    version = _format(image_version(config.program, config.image))
-    if is_lower_bound(config.image):  # The lab knows no more about an old image of AWS.
-        return f"at least {version}"
-    return version
-
-
-def newest(versions: Iterable[str]) -> str:
-    """Return the newest of these versions, or `_NO_MINIMUM` if there is none."""
-    return max(versions, key=parse_version, default=_NO_MINIMUM)
-
-
-def version_needed(program: str, edits: Iterable[Edit], at_least: str = _NO_MINIMUM) -> str:
-    """Return the oldest version of a program that understands these edits, from `at_least` on."""
-    texts = [_searchable_text(edit).lower() for edit in edits]
-    versions = [at_least]
-    for pattern, version in _VERSION_BY_PATTERN[program].items():
-        if any(re.search(pattern, text) for text in texts):
-            versions.append(version)
+def version_needed(program: str, fix: Fix) -> str | None:
+    """Return the oldest version of a program that supports a fix, or None if any version does."""
+    versions = [fix.version_min]
+    for edit in fix.edits:
+        versions += _versions_for(program, edit)
     return newest(versions)
 
 
-def _searchable_text(edit: Edit) -> str:
-    """Return `path.of.key value`, or an argument. Other edits of the pod name no setting."""
-    if isinstance(edit, ConfigEdit):
-        key = ".".join(map(str, edit.path))
-        return f"{key} {edit.value}"
-    return edit.argument if isinstance(edit, AddArgument) else ""
+def _versions_for(program: str, edit: Edit) -> list[str]:
+    versions = [_OLDEST_PATCHABLE[program]]
+    match edit:
+        case ConfigEdit():
+            key = ".".join(map(str, edit.path))
+            text = f"{key} {edit.value}"
+        case AddArgument():
+            text = edit.argument
+        case _:
+            return versions
+
+    for pattern, version in _NEWER_SETTINGS[program].items():
+        if re.search(pattern, text.lower()):
+            versions.append(version)
+    return versions
+
+
+def newest(requirements: Iterable[str | None]) -> str | None:
+    """Return the newest of some minimum versions. None stands for no minimum, also as a result."""
+    return max(filter(None, requirements), key=parse_version, default=None)
 
 
 def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str) -> str:
     """Return a note on the version that the fixes need. It is empty if the lab ran the user's."""
     needed = newest(fix.version_min for fix in fixes if fix.edits)
-    deployed = image_version(config.program, config.image)
-    tested = image_version(config.program, tested_image)
+    deployed = _version_in(config.program, config.image)
+    tested = _version_in(config.program, tested_image)
     if not needed or (deployed and deployed == tested):
         return ""
 
@@ -87,9 +85,19 @@ def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str)
     else:
         comparison = "The input does not say which version you run"
     if tested:
-        comparison += f", and the lab's has {_format(tested)}"
+        comparison += f", and the lab's has {tested}"
     return f"These settings need {FORMATS[config.program].title} {needed} or later. {comparison}."
 
 
-def _format(version: Version) -> str:
-    return ".".join(map(str, version))
+def describe_version(config: ShipperConfig) -> str:
+    """Return the version of the user's image, which must be known, such as "3.1.7"."""
+    version = _version_in(config.program, config.image)
+    assert version is not None
+    # The old images of AWS have their own numbering, which gives only a lower bound.
+    return f"at least {version}" if is_lower_bound(config.image) else version
+
+
+def _version_in(program: str, image: str) -> str | None:
+    """Return "3.1.0" for `fluent-bit:3.1`, and None for a tag such as `latest`."""
+    numbers = image_version(program, image)
+    return ".".join(map(str, numbers)) if numbers else None

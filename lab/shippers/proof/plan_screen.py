@@ -125,7 +125,7 @@ class PlanScreen:
         return " ".join(["There is no patch to try.", *reasons])
 
     def _describe_old_image(self, fixes: Sequence[Fix]) -> str:
-        versions = sorted({fix.version_min for fix in fixes}, key=parse_version)
+        versions = sorted({fix.version_min for fix in fixes if fix.version_min}, key=parse_version)
         needed = f"{versions[0]} or later"
         if len(versions) > 1:
             needed += f" for some of these fixes, and {versions[-1]} for all of them"

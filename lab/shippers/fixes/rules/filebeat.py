@@ -1,8 +1,4 @@
-"""Finds the fixes for Filebeat: a queue on disk, a frequent scan, and joined long lines.
-
-Some of Filebeat's settings are in no file: they come from an option -E, or from the default input
-of autodiscover's hints. The rules edit them as usual, and `_make_applicable` adapts those edits.
-"""
+"""Finds the fixes for Filebeat: a queue on disk, a frequent scan, and joined long lines."""
 
 import json
 import re
@@ -18,7 +14,7 @@ from lab.logs.formats.filebeat import (
 )
 from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.edits import AddArgument, Edit, Fix, merge_fixes
+from lab.shippers.fixes.edits import AddArgument, Edit, Fix, merge_fixes, only_config_edits
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
 from lab.shippers.fixes.rules.scope import EditScope, log_paths
 from lab.shippers.fixes.rules.storage import (
@@ -28,7 +24,7 @@ from lab.shippers.fixes.rules.storage import (
     choose_storage,
     storage_as_root,
 )
-from lab.shippers.fixes.versions import FILESTREAM_PARSERS
+from lab.shippers.fixes.versions import FILESTREAM_PARSERS, newest
 
 FINGERPRINTS = "9.0.0"
 """Since this version, Filebeat by default identifies a file by its first bytes."""
@@ -42,7 +38,7 @@ def find_fixes(scope: EditScope) -> Iterator[Fix]:
     inputs = scope.tested_inputs(file_inputs, _paths_of)
 
     queue_bytes = max(_queue(scope)["disk"]["max_size"].number(0), DISK_BUFFER_BYTES)
-    storage = choose_storage(scope, image_is_root=False, buffers_bytes=queue_bytes)
+    storage = choose_storage(scope, buffers_bytes=queue_bytes)
 
     fixes = list(_disk_queue(scope, inputs, storage))
     if not storage.is_on_node:
@@ -72,7 +68,10 @@ def _type(source: Setting) -> str:
 
 
 def _paths_of(source: Setting) -> list[LogPath]:
-    """Return an input's paths, or the folders to which `include_files` confines it."""
+    """Return an input's paths, or the folders to which `include_files` confines it.
+
+    The expression `^/var/log/pods/` gives `/var/log/pods/**`. A variable in a path becomes a star.
+    """
     expressions = source["prospector"]["scanner"]["include_files"].texts()
     folders = [re.fullmatch(r"\^(/[\w/-]+/)", expression) for expression in expressions]
     if folders and all(folders):
@@ -125,12 +124,14 @@ def _move_queue(scope: EditScope, queue: Setting, storage: Storage) -> list[Edit
     """Return the edit that moves the queue into the storage, unless its folder is as durable."""
     root = scope.config.root
     path = queue["disk"]["path"]
-    absolute_path = path.state_path() if path.text().startswith("/") else ""
-    if storage.is_durable_enough(absolute_path or scope.config.settings.state_folders[0]):
-        return []
+    if path.text().startswith("/"):
+        is_durable = storage.is_durable_enough(path.state_path())
+        return [*path.set(f"{storage.folder}/diskqueue", unless=is_durable)]
 
-    if absolute_path:
-        return [*path.set(f"{storage.folder}/diskqueue")]
+    # Without an absolute path, the queue is in the data folder, so that folder must move.
+    data_folder = scope.config.settings.state_folders[0]
+    if storage.is_durable_enough(data_folder):
+        return []
     if root.syntax.reader.options(*DATA_OPTIONS):
         return [AddArgument(f"--path.data={storage.folder}")]  # Filebeat obeys the last one.
     return [*root["path"]["data"].set(storage.folder)]
@@ -155,45 +156,53 @@ def _keep_files_open(inputs: list[Setting]) -> list[ConfigEdit]:
 
 
 def _frequent_scan(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
-    """Yield the fix for the scan, which includes a shorter fingerprint if the user allows that."""
-    has_fingerprints = scope.has_version(FINGERPRINTS)
-    interval_edits = []
-    length_edits = []
+    """Yield the fixes for short-lived files, merged into one if the user allows both."""
+    fixes = [*_shorter_scan_interval(inputs), *_shorter_fingerprint(scope, inputs)]
+    if len(fixes) == 2 and "resend" in scope.allowed:
+        yield replace(merge_fixes(fixes), version_min=newest(fix.version_min for fix in fixes))
+    else:
+        yield from fixes
+
+
+def _shorter_scan_interval(inputs: list[Setting]) -> Iterator[Fix]:
+    edits = []
     for source in inputs:
-        is_filestream = _type(source) == "filestream"
-        scanner = source["prospector"]["scanner"]
-        interval = scanner["check_interval"] if is_filestream else source["scan_frequency"]
-        interval_edits += interval.set("500ms", unless=interval.seconds(_DEFAULT_SCAN_S) <= 0.5)
+        if _type(source) == "filestream":
+            interval = source["prospector"]["scanner"]["check_interval"]
+        else:
+            interval = source["scan_frequency"]
+        edits += interval.set("500ms", unless=interval.seconds(_DEFAULT_SCAN_S) <= 0.5)
 
-        if is_filestream and scanner["fingerprint"]["enabled"].flag(default=has_fingerprints):
-            length = scanner["fingerprint"]["length"]
-            length_edits += length.set(64, unless=length.number(_DEFAULT_FINGERPRINT_BYTES) <= 64)
+    if edits:
+        yield Fix(
+            "frequent-scan",
+            NEW_FILES,
+            cause="Filebeat looks for new files only every few seconds, "
+            "and a log that is deleted sooner is gone before that.",
+            edits=(*edits, *_keep_files_open(inputs)),
+            note="A log that exists for less than 0.5 s can be missed.",
+        )
 
-    scan = Fix(
-        "frequent-scan",
-        NEW_FILES,
-        cause="Filebeat looks for new files only every few seconds, "
-        "and a log that is deleted sooner is gone before that.",
-        edits=(*interval_edits, *_keep_files_open(inputs)),
-        note="A log that exists for less than 0.5 s can be missed.",
-    )
-    fingerprint = Fix(
-        "short-fingerprint",
-        ("short-lived-pods",),
-        cause="Filebeat ignores a file until it has 1,024 bytes.",
-        edits=tuple(length_edits),
-        note="A new fingerprint length makes Filebeat send the existing files once more.",
-        choices=("resend",),
-        version_min=FINGERPRINTS if has_fingerprints else "",
-    )
 
-    if interval_edits and length_edits and "resend" in scope.allowed:
-        yield replace(merge_fixes([scan, fingerprint]), version_min=fingerprint.version_min)
-        return
-    if interval_edits:
-        yield scan
-    if length_edits:
-        yield fingerprint
+def _shorter_fingerprint(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
+    is_on_by_default = scope.has_version(FINGERPRINTS)
+    edits = []
+    for source in inputs:
+        fingerprint = source["prospector"]["scanner"]["fingerprint"]
+        if _type(source) == "filestream" and fingerprint["enabled"].flag(default=is_on_by_default):
+            length = fingerprint["length"]
+            edits += length.set(64, unless=length.number(_DEFAULT_FINGERPRINT_BYTES) <= 64)
+
+    if edits:
+        yield Fix(
+            "short-fingerprint",
+            ("short-lived-pods",),
+            cause="Filebeat ignores a file until it has 1,024 bytes.",
+            edits=tuple(edits),
+            note="A new fingerprint length makes Filebeat send the existing files once more.",
+            choices=("resend",),
+            version_min=FINGERPRINTS if is_on_by_default else None,
+        )
 
 
 def _join_long_lines(inputs: list[Setting]) -> Iterator[Fix]:
@@ -229,8 +238,12 @@ def _has_container_parser(source: Setting) -> bool:
 
 
 def _make_applicable(fix: Fix, inputs: list[Setting]) -> Fix:
-    """Translate a fix's edits of settings that are in no file."""
-    config_edits = [edit for edit in fix.edits if isinstance(edit, ConfigEdit)]
+    """Adapt a fix's edits of settings that are in no config file.
+
+    A setting from an option such as `-E queue.disk.max_size=1MB` has `OVERRIDE` as its file, and is
+    changed by a further option. The built-in input of autodiscover's hints must be written out.
+    """
+    config_edits = only_config_edits(fix.edits)
 
     # A later option can override an earlier one, but cannot take it back.
     for edit in config_edits:

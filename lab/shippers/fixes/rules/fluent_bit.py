@@ -1,8 +1,7 @@
-"""Finds the fixes for Fluent Bit.
+"""Finds the fixes against lost lines that a Fluent Bit config lacks.
 
-`find_fixes` lists the rules. Those for outages and restarts are in `fluent_bit_buffers`, and those
-for how files are read and how large a line may be are here. A *chunk* is a batch of lines, and
-librdkafka is the Kafka client inside Fluent Bit.
+`find_fixes` lists all rules. This module has those for how files are read and how large a line may
+be. A *chunk* is a batch of lines, and librdkafka is the Kafka client inside Fluent Bit.
 """
 
 import re
@@ -11,13 +10,10 @@ from dataclasses import replace
 
 from lab.logs.formats.tree import Setting
 from lab.shippers.fixes.edits import Fix
-from lab.shippers.fixes.rules.fluent_bit_buffers import (
-    disk_buffer,
-    endless_retries,
-    find_route,
-    restart_fixes,
-)
+from lab.shippers.fixes.rules.fluent_bit_buffers import disk_buffer, endless_retries
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, entries_of
+from lab.shippers.fixes.rules.fluent_bit_restarts import restart_fixes
+from lab.shippers.fixes.rules.fluent_bit_route import find_route
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, UPDATES_WITH_DELETED_LOGS
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
@@ -32,7 +28,7 @@ _DEFAULT_SCAN_S = 60
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
     route = find_route(scope)
-    storage = choose_storage(scope, image_is_root=True, buffers_bytes=route.disk_bytes_max())
+    storage = choose_storage(scope, buffers_bytes=route.disk_bytes_max())
 
     yield from endless_retries(route)
     yield from restart_fixes(route, storage)
@@ -93,23 +89,30 @@ def _join_long_lines(pipeline: Pipeline) -> Iterator[Fix]:
 def _can_take_cri_parser(source: Setting, pipeline: Pipeline) -> bool:
     """Return whether the later steps still work if an input gets the multiline parser `cri`."""
     other_parsers = set(entries_of(source["multiline.parser"])) - {"docker"}
-    if source["multiline"].flag() or source["docker_mode"].flag() or other_parsers:
+    joins_lines_otherwise = (
+        source["multiline"].flag() or source["docker_mode"].flag() or other_parsers
+    )
+    if joins_lines_otherwise or source["key"].text() not in ("", "log"):
         return False
-    parser = source["parser"].text()
-    if parser not in ("", "docker", "cri") or source["key"].text() not in ("", "log"):
-        return False
-    if parser != "cri":
-        return True
 
-    # The fields of the plain parser `cri` would be gone, and a script may use any field. A step
-    # that masks the old field would then let secrets through.
+    parser = source["parser"].text()
+    if parser == "cri":
+        return not _may_use_cri_fields(source, pipeline)
+    return parser in ("", "docker")
+
+
+def _may_use_cri_fields(source: Setting, pipeline: Pipeline) -> bool:
+    """Return whether a step names a field of the plain parser `cri`, or runs a script.
+
+    These fields would be gone, so a step that masks secrets in `message` would let them through.
+    """
     steps = [*pipeline.filters, source["processors"]]
     steps += [output["processors"] for output in pipeline.outputs]
     words = set()
     for step in steps:
         for setting in step.walk():
             words.update(re.findall(r"\w+", setting.text().lower()))
-    return words.isdisjoint({"message", "logtag", "lua", "wasm"})
+    return not words.isdisjoint({"message", "logtag", "lua", "wasm"})
 
 
 def _let_the_broker_refuse(pipeline: Pipeline) -> Iterator[Fix]:

@@ -2,7 +2,8 @@
 
 Fluent Bit routes by *tag*: an input tags each line, and a filter or an output gets the lines whose
 tag fits its `match`. Parts of a tag are known only at run time, so the lab treats tags as patterns
-too, and counts a section as reached if its pattern can overlap with one of them.
+too. An input with the tag `kube.<namespace>` becomes `kube.*`, and so reaches an output that
+matches `kube.prod`.
 """
 
 import re
@@ -19,7 +20,7 @@ from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
 _LITERAL_START = re.compile(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)")
-"""This finds the characters with which every match of a regular expression starts."""
+"""This captures the characters of a regular expression up to its first special one."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -52,6 +53,13 @@ def plugin_of(section: Setting) -> str:
     return section["name"].text().lower()
 
 
+def buffers_on_disk(source: Setting, service: Setting) -> bool:
+    """Return whether an input keeps its chunks on disk, and not only in memory."""
+    inherited_type = service["storage.type"].text() if service["storage.inherit"].flag() else ""
+    storage_type = source["storage.type"].text() or inherited_type
+    return storage_type.lower() == "filesystem" and service["storage.path"].exists
+
+
 def entries_of(setting: Setting) -> list[str]:
     """Return the entries of a list, or of a text with commas."""
     entries = ",".join(setting.texts()).split(",")
@@ -73,7 +81,7 @@ def _paths_of(source: Setting) -> list[LogPath]:
 def downstream_of(inputs: list[Setting], whole: Pipeline, files: Sequence[str] = ()) -> Pipeline:
     """Return some inputs with the filters and outputs that can get their lines.
 
-    If an input reads some of the log `files`, only the lines of those files count.
+    If an input reads some of the log `files`, only the lines of those files are followed.
     """
     tags = set()
     for source in inputs:
@@ -111,14 +119,17 @@ def _matches_any(patterns: list[str], file: str) -> bool:
 
 
 def _path_in_tag(path: str) -> str:
+    """Turn `/var/log/app-?.log` into `var.log.app-*.log`."""
     with_only_stars = re.sub(r"\?|\[.*?\]", "*", path)
     return with_only_stars.strip("/").replace("/", ".")
 
 
 def _rewritten_tags(rewriter: Setting) -> list[str]:
-    """Return the new tag of each rule `KEY REGEX NEW_TAG KEEP`, up to its first variable."""
+    """Return each rule's new tag as a pattern, such as `ns.*` for `ns.$TAG[1]`."""
     rules = [rule.split() for rule in rewriter["rule"].texts()]
-    return [re.sub(r"\$.*", "*", words[-2]) for words in rules if len(words) >= 4]
+    # A rule is `KEY REGEX NEW_TAG KEEP`, and its REGEX may contain spaces.
+    new_tags = [words[-2] for words in rules if len(words) >= 4]
+    return [re.sub(r"\$.*", "*", tag) for tag in new_tags]
 
 
 def _can_match(section: Setting, tags: set[str]) -> bool:
@@ -136,6 +147,7 @@ def _can_match(section: Setting, tags: set[str]) -> bool:
 
 
 def _literal_start(expression: str) -> str:
+    r"""Return the text with which every match starts, such as "kube." for `^kube\..*`."""
     start = _LITERAL_START.match(expression)
     if not start or "|" in expression:
         return ""

@@ -5,10 +5,11 @@ output* sends it to Elasticsearch or OpenSearch, which may take some lines and r
 """
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, plugin_of
+from lab.shippers.fixes.rules.fluent_bit_route import FluentBitRoute
 from lab.shippers.fixes.rules.scope import EditScope
 
 PAUSE_S_MAX = 60
@@ -20,6 +21,9 @@ BULK_OUTPUTS = ("es", "opensearch")
 ES_KEEPS_TAKEN_ITEMS = "3.1.7"
 """Since this version, `es` does not send a chunk again if the server has taken one of its lines."""
 
+RETRIES_FIX = "endless-retries"
+
+_KNOWN_OUTPUTS = ("kafka", *BULK_OUTPUTS, "loki", "splunk", "http", "opentelemetry")
 _COUNTED_RETRIES_MAX = 10_000  # A config may allow any number, and `duration_s` loops over them.
 _DOUBLINGS_MAX = 32  # With any number of retries, the power of 2 must not overflow.
 _DEFAULT_BASE_S = 5
@@ -31,6 +35,7 @@ class Schedule:
     """Holds the settings of Fluent Bit's scheduler, which all outputs share.
 
     The pause before retry n is random, between `base_s` and `base_s` times 2^n, at most `cap_s`.
+    With the defaults, the first pause is 5 to 10 s, and the third is 5 to 40 s.
     """
 
     base_s: float
@@ -60,6 +65,41 @@ class Schedule:
         return BULK_RETRY_S
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class RetryPlan:
+    """Holds the result of the fix "endless-retries".
+
+    Args:
+        schedule: the scheduler's settings after the fix.
+        retries: the new number of retries, which may be infinite, of each output that gets more.
+        pause_edits: the edits that shorten the pauses between retries.
+    """
+
+    schedule: Schedule
+    retries: dict[Setting, float]
+    pause_edits: list[ConfigEdit]
+
+
+def plan_retries(route: FluentBitRoute) -> RetryPlan:
+    """Decide which outputs get more retries, and whether the pauses can be shortened."""
+    schedule = schedule_of(route.whole.service)
+    outputs = []
+    for output in route.tested.outputs_of(*_KNOWN_OUTPUTS):
+        limit = output["retry_limit"]
+        if retries_of(output) >= schedule.retries_needed(output):
+            continue
+        if not route.scope.must_keep(limit, is_default=limit.text("tuning") == "1"):
+            outputs.append(output)
+    if not outputs:
+        return RetryPlan(schedule, retries={}, pause_edits=[])
+
+    pause_edits = shorten_pauses(route.scope, route.whole, outputs)
+    if pause_edits:
+        schedule = replace(schedule, cap_s=PAUSE_S_MAX)
+    retries = {output: schedule.retries_needed(output) for output in outputs}
+    return RetryPlan(schedule, retries, pause_edits)
+
+
 def schedule_of(service: Setting) -> Schedule:
     """Return the schedule that a config has today."""
     base_s = service["scheduler.base"].seconds(_DEFAULT_BASE_S)
@@ -78,18 +118,6 @@ def retries_of(output: Setting) -> float:
     return limit.number(1)
 
 
-def has_ids(output: Setting) -> bool:
-    """Return whether a bulk output gives each line an ID, so that the server keeps it only once."""
-    return output["generate_id"].flag() or output["id_key"].exists
-
-
-def makes_duplicates(scope: EditScope, output: Setting) -> bool:
-    """Return whether an output indexes a whole chunk again whenever the server rejects one line."""
-    plugin = plugin_of(output)
-    is_old_es = plugin == "es" and not scope.has_version(ES_KEEPS_TAKEN_ITEMS)
-    return (plugin == "opensearch" or is_old_es) and not has_ids(output)
-
-
 def shorten_pauses(scope: EditScope, whole: Pipeline, edited: list[Setting]) -> list[ConfigEdit]:
     """Return the edit that caps the pauses, unless it would harm an output that is not edited."""
     schedule = schedule_of(whole.service)
@@ -101,9 +129,38 @@ def shorten_pauses(scope: EditScope, whole: Pipeline, edited: list[Setting]) -> 
             continue
         retries = retries_of(output)
         would_give_up_sooner = retries < math.inf and schedule.pause_s_max(retries) > PAUSE_S_MAX
-        would_repeat_more = retries == math.inf and makes_duplicates(scope, output)
+        would_repeat_more = retries == math.inf and _makes_duplicates(scope, output)
         if would_give_up_sooner or would_repeat_more:
             return []
 
     is_default = schedule.cap_s == _DEFAULT_CAP_S
     return scope.set_limit(whole.service["scheduler.cap"], PAUSE_S_MAX, is_default=is_default)
+
+
+def _makes_duplicates(scope: EditScope, output: Setting) -> bool:
+    """Return whether an output indexes a whole chunk again whenever the server rejects one line."""
+    plugin = plugin_of(output)
+    is_old_es = plugin == "es" and not scope.has_version(ES_KEEPS_TAKEN_ITEMS)
+    return (plugin == "opensearch" or is_old_es) and not _has_ids(output)
+
+
+def _has_ids(output: Setting) -> bool:
+    """Return whether a bulk output gives each line an ID, so that the server keeps it only once."""
+    return output["generate_id"].flag() or output["id_key"].exists
+
+
+def id_edits(scope: EditScope, outputs: list[Setting]) -> list[ConfigEdit]:
+    """Return the edits that keep further retries of these outputs from making duplicates."""
+    edits = []
+    for output in outputs:
+        if _makes_duplicates(scope, output):
+            edits += output["generate_id"].set(True)
+    return edits
+
+
+def version_without_duplicates(scope: EditScope, outputs: list[Setting]) -> str | None:
+    """Return the version on which these outputs rely to retry without IDs, if they do."""
+    es_outputs = [output for output in outputs if plugin_of(output) == "es"]
+    if not all(map(_has_ids, es_outputs)) and scope.has_version(ES_KEEPS_TAKEN_ITEMS):
+        return ES_KEEPS_TAKEN_ITEMS
+    return None

@@ -1,63 +1,34 @@
-"""Finds the fixes for the OpenTelemetry Collector.
+"""Finds the fixes against lost lines that a config of the OpenTelemetry Collector lacks.
 
-`find_fixes` lists the rules. Those for outages are in `otel_collector_retries`, those for restarts
-in `otel_collector_state`, and those for batches, long lines and topics are here.
+`find_fixes` lists all rules. This module has those for long lines and for Kafka's topics.
 """
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
-from lab.core.formatting import join_with_and
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.logs.formats.tree import Setting
 from lab.shippers.fixes.edits import Fix
-from lab.shippers.fixes.rules.otel_collector_pipeline import (
-    CollectorRoute,
-    exporters_of,
-    find_route,
-    type_of,
-)
+from lab.shippers.fixes.rules.otel_collector_batches import LINE_BYTES, batch_in_queue
+from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, find_route
 from lab.shippers.fixes.rules.otel_collector_queue import (
-    BYTE_LIMITS,
-    GRPC_EXPORTERS,
-    LOCAL_EXPORTERS,
     OTLP_EXPORTERS,
     editable_queues,
-    has_several_servers,
     total_disk_bytes,
 )
+from lab.shippers.fixes.rules.otel_collector_restarts import restart_fixes
 from lab.shippers.fixes.rules.otel_collector_retries import endless_retries
 from lab.shippers.fixes.rules.otel_collector_state import (
     choose_extension,
     disk_queue,
-    restart_fixes,
     state_as_root,
 )
-from lab.shippers.fixes.rules.scenario_groups import RESTARTS
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
-from lab.shippers.fixes.versions import CONTAINER_OPERATOR, newest
+from lab.shippers.fixes.versions import CONTAINER_OPERATOR
 
-LINE_BYTES = 524_288
-"""A line of this size fits into one Kafka message."""
 _CHART_LINE_BYTES = 102_400
 """The official chart sets this size by default, so it is not a limit that the user chose."""
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class _BatchStep:
-    """Names a `batch` processor in one pipeline."""
-
-    pipeline: Setting
-    name: str
-
-    def describe(self) -> str:
-        pipeline_name = self.pipeline.path[-1] if self.pipeline.path else "logs"
-        return f"`{self.name}` from the pipeline `{pipeline_name}`"
-
-    def remove(self) -> ConfigEdit:
-        processors = self.pipeline["processors"]
-        return ConfigEdit(processors.file, "drop", processors.path, self.name)
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
@@ -66,84 +37,18 @@ def find_fixes(scope: EditScope) -> Iterator[Fix]:
     The order matters: a later fix overrides an earlier one's size of a queue or unit of a batch.
     """
     route = find_route(scope)
-    storage = choose_storage(scope, image_is_root=False, buffers_bytes=total_disk_bytes(route))
+    storage = choose_storage(scope, buffers_bytes=total_disk_bytes(route))
     extension = choose_extension(route.root, storage)
 
     yield from endless_retries(route)
     yield from disk_queue(route, extension)
-    yield from _batch_in_queue(route)
+    yield from batch_in_queue(route)
     yield from restart_fixes(route, extension)
     if not extension.storage.is_on_node:
         yield from state_as_root(route)
     yield from _join_long_lines(route)
     yield from _no_topic_ids(route)
     yield from _losses_without_setting(route)
-
-
-def _batch_in_queue(route: CollectorRoute) -> Iterator[Fix]:
-    """Yield the fix with which the exporters' queues form the batches, in place of a processor."""
-    steps = _removable_batch_steps(route)
-    edits = [step.remove() for step in steps]
-    notes = []
-    processor = None
-    if steps:
-        processor = route.root["processors"][steps[0].name]
-        removed = join_with_and([step.describe() for step in steps])
-        notes.append(
-            f"This removes the processor {removed}, which holds lines in memory. "
-            "All other processors stay."
-        )
-    notes.append("The exporter's queue forms the batches, and splits those that are too large.")
-
-    behind_steps = exporters_of([step.pipeline for step in steps], route.root)
-    versions = [BYTE_LIMITS]
-    for queue in editable_queues(route):
-        if queue.name in behind_steps or queue.exporter_type in ("kafka", *GRPC_EXPORTERS):
-            edits += queue.form_batches(processor)
-            if not queue.is_enabled:
-                edits += queue.enable()
-            versions.append(queue.version_min())
-
-    # A single line must fit into a Kafka message too.
-    if kafka_queues := editable_queues(route, ["kafka"]):
-        batch_bytes = min(queue.batch_bytes_max() for queue in kafka_queues)
-        for operator in route.container_operators():
-            size = operator["max_log_size"]
-            fits = 0 < size.number(0) <= max(batch_bytes, LINE_BYTES)
-            edits += route.scope.set_limit(size, LINE_BYTES, unless=fits)
-        notes.append("A line above the operator's `max_log_size` arrives in pieces.")
-
-    if edits:
-        yield Fix(
-            "batch-in-queue",
-            ("oversized-line", "large-batch", *RESTARTS),
-            cause="A batch is dropped as a whole if it exceeds the destination's limit, "
-            "or if it is not yet in the queue at a crash.",
-            edits=tuple(dict.fromkeys(edits)),
-            note=" ".join(notes),
-            version_min=newest(versions),
-        )
-
-
-def _removable_batch_steps(route: CollectorRoute) -> list[_BatchStep]:
-    """Return the batch processors whose work the exporters' queues can take over."""
-    # With several servers, the processor keeps the error of one full queue from the receiver,
-    # which would retry for all of them.
-    queues = editable_queues(route)
-    if has_several_servers(route) or any(queue.keeps_request_limit for queue in queues):
-        return []
-
-    editable_names = {queue.name for queue in queues}
-    steps = []
-    for pipeline in route.pipelines:
-        other_exporters = exporters_of([pipeline], route.root).keys() - editable_names
-        if any(type_of(name) not in LOCAL_EXPORTERS for name in other_exporters):
-            continue
-        for name in pipeline["processors"].texts():
-            groups_by_metadata = route.root["processors"][name]["metadata_keys"].exists
-            if type_of(name) == "batch" and not groups_by_metadata:
-                steps.append(_BatchStep(pipeline, name))
-    return steps
 
 
 def _join_long_lines(route: CollectorRoute) -> Iterator[Fix]:

@@ -48,7 +48,8 @@ def find_route(scope: EditScope) -> CollectorRoute:
         receiver = root["receivers"][name]
         return log_paths(receiver["include"].texts("logs"), receiver["exclude"].texts())
 
-    # A receiver_creator comes first, so that an unrelated receiver does not stand in for it.
+    # A `receiver_creator` starts its own receivers at run time. It comes first, because the first
+    # entry is the fallback if no receiver reads pod logs, and an unrelated one must not be edited.
     tested_names = scope.tested_inputs([*creators, *file_receivers], paths_of)
     receivers = [root["receivers"][name] for name in tested_names if name in file_receivers]
     pipelines = _pipelines_fed_by({*tested_names, *creators}, root)
@@ -70,9 +71,8 @@ def exporters_of(pipelines: list[Setting], root: Setting) -> dict[str, Setting]:
     later_pipelines = _pipelines_fed_by(_connectors_of(pipelines, root), root)
     names = _component_names(pipelines + later_pipelines, "exporters")
 
-    entries = root["exporters"].children.items()
-    defined = {name: exporter for name, exporter in entries if isinstance(name, str)}
-    return {name: exporter for name, exporter in defined.items() if name in names}
+    defined_names = [name for name in root["exporters"].children if isinstance(name, str)]
+    return {name: root["exporters"][name] for name in defined_names if name in names}
 
 
 def _log_pipelines(root: Setting) -> list[Setting]:
@@ -94,8 +94,10 @@ def _pipelines_fed_by(sources: set[str], root: Setting) -> list[Setting]:
     pipelines = _log_pipelines(root)
     reached: list[Setting] = []
     for _ in pipelines:  # Each round follows one more connector.
-        reached = [
-            pipeline for pipeline in pipelines if sources & set(pipeline["receivers"].texts())
-        ]
+        reached = [pipeline for pipeline in pipelines if _receives_from(pipeline, sources)]
         sources = sources | _connectors_of(reached, root)
     return reached
+
+
+def _receives_from(pipeline: Setting, sources: set[str]) -> bool:
+    return not sources.isdisjoint(pipeline["receivers"].texts())

@@ -1,8 +1,8 @@
-"""Edits the queue and the batches of the Collector's exporters, in the form that a version has.
+"""Reads and edits the queues of the Collector's exporters, in the form that a version supports.
 
 An exporter's `sending_queue` holds the lines that wait for the server. Its size counts requests,
-items or bytes, as its `sizer` says. The lab prefers bytes, which only newer versions can count on
-disk, and which tell how long an outage the queue can hold.
+items or bytes, as its `sizer` says. The lab prefers bytes, which tell how long an outage the queue
+can hold, but only newer versions can count them on disk.
 """
 
 from collections.abc import Collection
@@ -50,7 +50,7 @@ class Queue:
     """Reads and edits the `sending_queue` of one exporter.
 
     `may_block` is false if another exporter gets the same lines, and must go on when this queue is
-    full. The methods return edits, and change nothing.
+    full.
     """
 
     scope: EditScope
@@ -83,6 +83,10 @@ class Queue:
         return self.settings["sizer"].text() or "requests"
 
     @property
+    def size(self) -> float:
+        return self.settings["queue_size"].number(_DEFAULT_QUEUE_SIZE)
+
+    @property
     def has_default_size(self) -> bool:
         """Return whether the config only repeats the size that most exporters have by default."""
         if self.unit != "requests" or self.exporter_type == "elasticsearch":
@@ -96,13 +100,13 @@ class Queue:
             return False
         return self.scope.must_keep(self.settings["queue_size"], is_default=self.has_default_size)
 
-    def version_min(self, *, on_disk: bool = False) -> str:
-        """Return the version that this queue's edits need, or an empty text if any will do."""
+    def version_min(self, *, on_disk: bool = False) -> str | None:
+        """Return the version that this queue's edits need, or None if any will do."""
         if self.exporter_type == "elasticsearch":
             return ELASTICSEARCH_RETRIES
-        return BYTE_LIMITS if on_disk and self.unit != "requests" else ""
+        return BYTE_LIMITS if on_disk and self.unit != "requests" else None
 
-    def enable(self) -> list[ConfigEdit]:
+    def enable_edits(self) -> list[ConfigEdit]:
         """Return the edits that turn the queue on, and let it stop the reading when it is full."""
         edits = self.settings["enabled"].set(True, unless=self.is_enabled)
         blocking = self.settings["block_on_overflow"]
@@ -110,11 +114,8 @@ class Queue:
             edits += blocking.set(True)
         return edits
 
-    def enable_with_limit(self, *, on_disk: bool) -> list[ConfigEdit]:
-        """Return the edits of `enable`, and those for a size that fits the memory or the disk."""
-        return self.enable() + self._resize(on_disk=on_disk)
-
-    def _resize(self, *, on_disk: bool) -> list[ConfigEdit]:
+    def size_edits(self, *, on_disk: bool) -> list[ConfigEdit]:
+        """Return the edits for a size that suits a queue on disk, or a queue in memory."""
         size = self.settings["queue_size"]
         if self.scope.must_keep(size, is_default=self.has_default_size):
             return []
@@ -135,8 +136,8 @@ class Queue:
 
     def capacity_on_disk(self) -> Capacity:
         """Return the size that the queue has once it is on disk."""
-        if not self._resize(on_disk=True):
-            return Capacity(self.unit, self.settings["queue_size"].number(_DEFAULT_QUEUE_SIZE))
+        if not self.size_edits(on_disk=True):
+            return Capacity(self.unit, self.size)
         if self.scope.has_version(BYTE_LIMITS):
             return Capacity("bytes", DISK_BUFFER_BYTES)
         return Capacity("requests", DISK_QUEUE_REQUESTS)
@@ -146,54 +147,6 @@ class Queue:
         capacity = self.capacity_on_disk()
         bytes_per_unit = {"bytes": 1, "items": 1000}.get(capacity.unit, 100_000)
         return capacity.size * bytes_per_unit
-
-    def batch_bytes_max(self) -> int:
-        """Return the largest batch that the destination takes.
-
-        The Collector measures a batch as protobuf, so one that is sent as JSON must be smaller.
-        """
-        encoding = self.exporter["logs"]["encoding"].text() or self.exporter["encoding"].text()
-        is_json = "json" in encoding
-        if self.exporter_type == "kafka":
-            message_bytes = self.exporter["producer"]["max_message_bytes"].number(1_000_000)
-            return int(message_bytes * (0.6 if is_json else 0.9))
-        return REQUEST_BYTES // 2 if is_json else REQUEST_BYTES
-
-    def form_batches(self, processor: Setting | None) -> list[ConfigEdit]:
-        """Return the edits that let the queue form the batches.
-
-        If it replaces a batch `processor`, it takes over the user's limit and time-out from there.
-        """
-        batch = self.settings["batch"]
-        size_max = self.batch_bytes_max()
-        if old_size_max := batch["max_size"].number(0):
-            counts_bytes = (batch["sizer"].text() or self.unit) == "bytes"
-            is_small_enough = counts_bytes and old_size_max <= size_max
-            if is_small_enough or self.scope.must_keep(batch["max_size"]):
-                return []
-
-        unit = "bytes"
-        # Kafka's client joins small messages by itself.
-        size_min = 1 if self.exporter_type == "kafka" else size_max // 3
-        timeout = "200ms"  # Only versions since 0.138 have this as the default.
-        if processor:
-            timeout = processor["timeout"].value or timeout
-            lines_max = int(processor["send_batch_max_size"].number(0))
-            if lines_max and self.scope.must_keep(processor["send_batch_max_size"]):
-                unit = "items"
-                size_min = min(int(processor["send_batch_size"].number(8192)), lines_max)
-                size_max = lines_max
-
-        # The Collector does not start if the queue cannot hold the smallest batch.
-        if unit == self.unit:
-            size_min = min(size_min, int(self.settings["queue_size"].number(_DEFAULT_QUEUE_SIZE)))
-
-        return [
-            *batch["sizer"].set(unit),
-            *batch["min_size"].set(size_min),
-            *batch["max_size"].set(size_max),
-            *batch["flush_timeout"].add(timeout),
-        ]
 
 
 def has_several_servers(route: CollectorRoute) -> bool:

@@ -5,6 +5,7 @@ own, which end with their number, with its time-out, and at any status but 429.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import LOKI_LIMIT, Fix, OutageLimit
@@ -42,7 +43,8 @@ def endless_retries(route: CollectorRoute) -> Iterator[Fix]:
         edits += retry_edits
         versions.append(queue.version_min())
         if queue.is_enabled:
-            edits += queue.enable_with_limit(on_disk=queue.settings["storage"].exists)
+            edits += queue.enable_edits()
+            edits += queue.size_edits(on_disk=queue.settings["storage"].exists)
     if not edits:
         return
 
@@ -90,9 +92,8 @@ def _common_retry_edits(
 def _elasticsearch_retry_edits(scope: EditScope, exporter: Setting) -> list[ConfigEdit]:
     retry = exporter["retry"]
     is_on = retry["enabled"].flag(default=True)
-    if scope.must_keep(retry["enabled"], is_default=is_on) or scope.must_keep(
-        retry["max_requests"]
-    ):
+    must_stay_off = scope.must_keep(retry["enabled"], is_default=is_on)
+    if must_stay_off or scope.must_keep(retry["max_requests"]):
         return []
     edits = retry["enabled"].set(True, unless=is_on) + retry["max_requests"].remove()
 
@@ -120,35 +121,49 @@ def outage_limits(queue: Queue) -> Iterator[OutageLimit]:
         )
         yield OutageLimit(capacity.size / _REQUESTS_PER_S, reason)
 
-    yield from _retry_limits(queue)
+    if queue.exporter_type == "elasticsearch":
+        yield from _elasticsearch_retry_limits(queue)
+    else:
+        yield from _common_retry_limits(queue)
 
     urls = queue.exporter["endpoint"].text() + queue.exporter["logs_endpoint"].text()
     if "loki" in f"{queue.name} {urls}".lower():
         yield LOKI_LIMIT
 
 
-def _retry_limits(queue: Queue) -> Iterator[OutageLimit]:
-    """Yield when an exporter's retries end, both today and after the fix "endless-retries"."""
-    if queue.exporter_type == "elasticsearch":
-        retry = queue.exporter["retry"]
-        limit = queue.exporter["timeout"]
-        limit_s = limit.seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S)
-        count = retry["max_retries"].number(_ELASTICSEARCH_DEFAULT_RETRIES)
-        has_few_retries = count < _ELASTICSEARCH_RETRIES
-    else:
-        retry = queue.exporter["retry_on_failure"]
-        limit = retry["max_elapsed_time"]
-        limit_s = limit.seconds(_DEFAULT_RETRY_S)
-        has_few_retries = False
+def _common_retry_limits(queue: Queue) -> Iterator[OutageLimit]:
+    retry = queue.exporter["retry_on_failure"]
+    if limit_s := retry["max_elapsed_time"].seconds(_DEFAULT_RETRY_S):  # Zero means no limit.
+        yield _time_limit(queue, retry["max_elapsed_time"], limit_s)
+    if not retry["enabled"].flag(default=True):
+        yield _few_retries_limit(queue)
 
-    fixed_keys = {edit.path[-1] for edit in _exporter_retry_edits(queue)}
-    key = limit.path[-1]
+
+def _elasticsearch_retry_limits(queue: Queue) -> Iterator[OutageLimit]:
+    timeout = queue.exporter["timeout"]
+    if limit_s := timeout.seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S):  # Zero means no limit.
+        yield _time_limit(queue, timeout, limit_s)
+    if _is_edited_by_fix(queue, "timeout"):  # The fix raises this limit, but does not remove it.
+        yield replace(_time_limit(queue, timeout, _HOUR_S), lifted_by=None)
+
+    retry = queue.exporter["retry"]
+    count = retry["max_retries"].number(_ELASTICSEARCH_DEFAULT_RETRIES)
+    if count < _ELASTICSEARCH_RETRIES or not retry["enabled"].flag(default=True):
+        yield _few_retries_limit(queue)
+
+
+def _time_limit(queue: Queue, setting: Setting, limit_s: float) -> OutageLimit:
+    key = setting.path[-1]
     reason = f"the exporter `{queue.name}` reaches its `{key}`, and drops the batch"
-    if limit_s:  # Zero means that there is no limit.
-        yield OutageLimit(limit_s, reason, lifted_by=_RETRIES_FIX if key in fixed_keys else "")
-    if "timeout" in fixed_keys:
-        yield OutageLimit(_HOUR_S, reason)
+    return OutageLimit(limit_s, reason, _RETRIES_FIX if _is_edited_by_fix(queue, key) else None)
 
-    if has_few_retries or not retry["enabled"].flag(default=True):
-        lifted_by = _RETRIES_FIX if fixed_keys & {"enabled", "max_retries"} else ""
-        yield OutageLimit(0, f"the exporter `{queue.name}` has few retries or none", lifted_by)
+
+def _few_retries_limit(queue: Queue) -> OutageLimit:
+    reason = f"the exporter `{queue.name}` has few retries or none"
+    is_fixed = _is_edited_by_fix(queue, "enabled", "max_retries")
+    return OutageLimit(0, reason, _RETRIES_FIX if is_fixed else None)
+
+
+def _is_edited_by_fix(queue: Queue, *keys: str | int) -> bool:
+    """Return whether "endless-retries" changes one of these settings of an exporter."""
+    return any(edit.path[-1] in keys for edit in _exporter_retry_edits(queue))

@@ -1,18 +1,18 @@
-"""Finds the fixes that keep the Collector's queues and offsets on disk.
+"""Finds the fixes that keep the Collector's queues on disk, and chooses where its state goes.
 
 An exporter's queue or a receiver keeps its state in the *storage extension* that its setting
 `storage` names. The fixes reuse a `file_storage` extension of the config, or define a new one.
 """
 
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from lab.core.formatting import number
 from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.shippers.fixes.edits import AddArgument, Fix, merge_fixes
+from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, storage_folder, type_of
 from lab.shippers.fixes.rules.otel_collector_queue import (
+    Queue,
     editable_queues,
     full_queue_note,
     total_disk_bytes,
@@ -26,19 +26,6 @@ from lab.shippers.fixes.rules.scenario_groups import (
 )
 from lab.shippers.fixes.rules.storage import Storage, outlasts_pod, storage_as_root, unused_name
 from lab.shippers.fixes.versions import newest
-
-GATE = "stanza.synchronousLogEmitter"
-"""With this feature gate, a receiver passes its lines on before it stores their offset."""
-_GATE_VERSION = "0.122.0"
-_GATE_FIX = Fix(
-    "synchronous-reading",
-    RESTARTS,
-    cause="The Collector stores a file's offset while the lines of the last 0.1 s are still in "
-    "memory.",
-    edits=(AddArgument(f"--feature-gates={GATE}"),),
-    note=f"The `container` operator obeys the gate `{GATE}` only in versions since May 2026.",
-    choices=("alpha-gate",),
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,11 +48,11 @@ def choose_extension(root: Setting, storage: Storage) -> Extension:
     started = root["service"]["extensions"]
     names = [name for name in started.texts() if type_of(name) == "file_storage"]
     for name in names:
-        if _outlasts_pod(root, name, storage):
+        if extension_outlasts_pod(root, name, storage):
             folder = storage_folder(root["extensions"][name])
             return Extension(name, Storage(storage.container, folder))
     for name in names:
-        if _is_durable_enough(root, name, storage):
+        if is_durable_enough(root, name, storage):
             return Extension(name, storage)
 
     name = "file_storage"
@@ -81,14 +68,15 @@ def choose_extension(root: Setting, storage: Storage) -> Extension:
     return Extension(name, storage, tuple(edits))
 
 
-def _is_durable_enough(root: Setting, extension_name: str, storage: Storage) -> bool:
+def is_durable_enough(root: Setting, extension_name: str, storage: Storage) -> bool:
     """Return whether an extension's state lasts as long as new state. No name means no state."""
     if type_of(extension_name) != "file_storage":
         return bool(extension_name)  # Other types of extension keep their state outside the pod.
     return storage.is_durable_enough(storage_folder(root["extensions"][extension_name]))
 
 
-def _outlasts_pod(root: Setting, extension_name: str, storage: Storage) -> bool:
+def extension_outlasts_pod(root: Setting, extension_name: str, storage: Storage) -> bool:
+    """Return whether the next pod finds an extension's state. No name means no state."""
     if type_of(extension_name) != "file_storage":
         return bool(extension_name)
     return outlasts_pod(storage.container, storage_folder(root["extensions"][extension_name]))
@@ -97,28 +85,15 @@ def _outlasts_pod(root: Setting, extension_name: str, storage: Storage) -> bool:
 def disk_queue(route: CollectorRoute, extension: Extension) -> Iterator[Fix]:
     """Yield the fix that puts each exporter's queue on disk, with enough room."""
     queues = editable_queues(route)
-    edits = []
-    used_names = []
-    versions = []
-    for queue in queues:
-        setting = queue.settings["storage"]
-        can_stay = _is_durable_enough(route.root, setting.text(), extension.storage)
-        queue_edits = setting.set(extension.name, unless=can_stay)
-        queue_edits += queue.enable_with_limit(on_disk=True)
-        if not queue_edits:
-            continue
-
-        edits += queue_edits
-        if queue.settings["wait_for_result"].flag():
-            edits += queue.settings["wait_for_result"].set(False)
-        used_names.append(setting.text() if can_stay else extension.name)
-        versions.append(queue.version_min(on_disk=True))
-    if not edits:
+    edited_queues = [queue for queue in queues if _queue_edits(queue, extension)]
+    if not edited_queues:
         return
+    edits = [edit for queue in edited_queues for edit in _queue_edits(queue, extension)]
+    used_names = dict.fromkeys(_extension_name_for(queue, extension) for queue in edited_queues)
 
     total = number(total_disk_bytes(route), "B")
     notes = [f"Each signal of each exporter has its own queue, and together they can take {total}."]
-    for name in dict.fromkeys(used_names):
+    for name in used_names:
         if type_of(name) != "file_storage":
             continue
         settings = route.root["extensions"][name]
@@ -139,9 +114,27 @@ def disk_queue(route: CollectorRoute, extension: Extension) -> Iterator[Fix]:
         note=" ".join(notes),
         buffer_bytes=int(min(queue.disk_bytes() for queue in queues)),
         outage_limits=tuple(limit for queue in queues for limit in outage_limits(queue)),
-        version_min=newest(versions),
+        version_min=newest(queue.version_min(on_disk=True) for queue in edited_queues),
     )
     yield extension.add_to(fix) if extension.name in used_names else fix
+
+
+def _queue_edits(queue: Queue, extension: Extension) -> list[ConfigEdit]:
+    edits = queue.settings["storage"].set(extension.name, unless=_can_stay(queue, extension))
+    edits += queue.enable_edits() + queue.size_edits(on_disk=True)
+    if edits and queue.settings["wait_for_result"].flag():
+        edits += queue.settings["wait_for_result"].set(False)
+    return edits
+
+
+def _extension_name_for(queue: Queue, extension: Extension) -> str:
+    return queue.settings["storage"].text() if _can_stay(queue, extension) else extension.name
+
+
+def _can_stay(queue: Queue, extension: Extension) -> bool:
+    """Return whether a queue already has a storage extension that is as durable as this one."""
+    name = queue.settings["storage"].text()
+    return is_durable_enough(queue.scope.config.root, name, extension.storage)
 
 
 def _file_storage_edits(settings: Setting, storage: Storage) -> list[ConfigEdit]:
@@ -161,96 +154,6 @@ def _file_storage_edits(settings: Setting, storage: Storage) -> list[ConfigEdit]
     return edits
 
 
-def restart_fixes(route: CollectorRoute, extension: Extension) -> Iterator[Fix]:
-    """Yield the fixes for what a new process reads.
-
-    There are up to three parts: offsets, sending whole files again, and the feature gate. The
-    parts that the user allows become one fix, and each other part is a fix of its own.
-    """
-    scope = route.scope
-    arguments = route.root.syntax.reader.arguments
-    has_gate = any(re.search(rf"(?:^|[=,+]){GATE}", argument) for argument in arguments)
-    can_add_gate = not has_gate and scope.has_version(_GATE_VERSION)
-    will_have_gate = has_gate or (can_add_gate and "alpha-gate" in scope.allowed)
-
-    forgetful = _receivers_that_forget(route, extension.storage)
-    parts = [
-        *_keep_offsets(route, extension, forgetful, will_have_gate=will_have_gate),
-        *_resend_after_restart(forgetful),
-    ]
-    if route.receivers and can_add_gate:
-        parts.append(_GATE_FIX)
-
-    allowed_parts = [part for part in parts if set(part.choices) <= set(scope.allowed)]
-    if allowed_parts:
-        yield merge_fixes(allowed_parts)
-    yield from (part for part in parts if part not in allowed_parts)
-
-
-def _receivers_that_forget(route: CollectorRoute, storage: Storage) -> list[Setting]:
-    """Return the receivers whose offsets will end with the pod, even after the fixes."""
-    if storage.is_on_node:
-        return []
-    return [
-        receiver
-        for receiver in route.receivers
-        if not _outlasts_pod(route.root, receiver["storage"].text(), storage)
-    ]
-
-
-def _starts_at_beginning(receiver: Setting) -> bool:
-    return receiver["start_at"].text() == "beginning"
-
-
-def _keep_offsets(
-    route: CollectorRoute, extension: Extension, forgetful: list[Setting], *, will_have_gate: bool
-) -> Iterator[Fix]:
-    storage = extension.storage
-    edits = []
-    for receiver in route.receivers:
-        if _is_durable_enough(route.root, receiver["storage"].text(), storage):
-            continue
-
-        # A receiver that reads whole files again loses nothing in a crash. With offsets it would,
-        # unless the gate is on.
-        gets_resend_fix = receiver in forgetful and "resend" in route.scope.allowed
-        resends = _starts_at_beginning(receiver) or gets_resend_fix
-        if resends and not will_have_gate:
-            continue
-
-        edits += receiver["storage"].set(extension.name)
-        if storage.is_on_node and not resends:
-            edits += receiver["start_at"].set("beginning")
-    if not edits:
-        return
-
-    fix = Fix(
-        "keep-offsets",
-        RESTARTS,
-        cause="The offsets do not outlast the process, "
-        "so a new one does not go on where the old one stopped.",
-        edits=tuple(edits),
-        note="The first start sends the current log files once more." if storage.is_on_node else "",
-    )
-    yield extension.add_to(fix)
-
-
-def _resend_after_restart(receivers: list[Setting]) -> Iterator[Fix]:
-    edits = []
-    for receiver in receivers:
-        edits += receiver["start_at"].set("beginning", unless=_starts_at_beginning(receiver))
-    if edits:
-        yield Fix(
-            "resend-after-restart",
-            RESTARTS,
-            cause="A new pod has no offsets, so it skips to the end of each file.",
-            edits=tuple(edits),
-            note="Each update then sends the current log files again. "
-            "Lines whose file is gone are still lost.",
-            choices=("resend",),
-        )
-
-
 def state_as_root(route: CollectorRoute) -> Iterator[Fix]:
     """Yield what running as root would add to the fixes that use an emptyDir."""
     storage = storage_as_root(route.scope)
@@ -262,7 +165,7 @@ def state_as_root(route: CollectorRoute) -> Iterator[Fix]:
     settings += [queue.settings["storage"] for queue in editable_queues(route)]
     edits = []
     for setting in settings:
-        if not _is_durable_enough(route.root, setting.text(), extension.storage):
+        if not is_durable_enough(route.root, setting.text(), extension.storage):
             edits += setting.set(extension.name)
 
     if edits:

@@ -1,13 +1,14 @@
-"""Says which parts of a config the rules may edit.
+"""Says which parts of a shipper's config the fixes may edit.
 
-A patch must be proven, so it edits only the inputs and outputs that the lines of the *writers*
-pass, which are the pods that log during a test. It also keeps each limit that the user chose, such
-as `Retry_Limit 5`, unless the user allows `change-limits`.
+A patch must be proven by a test, in which some pods, the *writers*, log numbered lines. It
+therefore edits only the inputs and outputs that these lines pass. It also keeps each limit that the
+user chose, such as `Retry_Limit 5`, unless the user allows `change-limits`.
 """
 
 import posixpath
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Any, TypeVar
 
 from lab.logs.formats.settings import LogPath
@@ -33,21 +34,21 @@ class EditScope:
 
     Args:
         allowed: the costs that the user accepts.
-        namespace: the writers' namespace. If it is empty, the lines of all pods count.
+        namespace: the writers' namespace. None widens the scope to the logs of all pods.
         empty_dir: whether new state must not be in a folder of the node.
         user_lines: the result of `read_user_lines`. None means that the user wrote everything.
     """
 
     config: ShipperConfig
     allowed: Collection[Choice]
-    namespace: str
+    namespace: str | None
     empty_dir: bool = False
     user_lines: Sequence[str] | None = field(default=None, repr=False)
 
     def has_version(self, version: str) -> bool:
         """Return whether the image has at least this version.
 
-        An unknown version counts as new. The result then tells the user which one the patch needs.
+        An unknown version is assumed to be new. The user is then told which one the patch needs.
         """
         deployed = image_version(self.config.program, self.config.image)
         return not deployed or deployed >= parse_version(version)
@@ -70,7 +71,10 @@ class EditScope:
         return limit.set(value, unless=unless or self.must_keep(limit, is_default=is_default))
 
     def is_tested_output(self, name: object) -> bool:
-        """Return whether the lab runs a server for an output, given the `Text` of its name."""
+        """Return whether the test runs a server for the output with this name.
+
+        Names may repeat, so outputs are compared by `where` the name is written in the config.
+        """
         if not self.namespace:
             return True
         untested = self.config.settings.other_outputs
@@ -81,18 +85,17 @@ class EditScope:
     ) -> list[_Input]:
         """Return those of a program's file inputs that get the writers' lines.
 
-        If none matches the writers, the lab adapts the first input for pods' logs, so that counts.
+        If no input matches the writers' files, the test points the first input for pod logs at
+        them, so that one is returned.
         """
         pod_inputs = [source for source in inputs if self._reads_pod_logs(paths_of(source))]
         pod_inputs = pod_inputs or list(inputs[:1])
         if not self.namespace:
             return pod_inputs
 
-        writer_inputs = [source for source in pod_inputs if self._reads_writers(paths_of(source))]
+        reads = partial(reads_writers, self.config.container, namespace=self.namespace)
+        writer_inputs = [source for source in pod_inputs if any(map(reads, paths_of(source)))]
         return writer_inputs or pod_inputs[:1]
-
-    def _reads_writers(self, paths: Iterable[LogPath]) -> bool:
-        return any(reads_writers(self.config.container, path, self.namespace) for path in paths)
 
     def _reads_pod_logs(self, paths: Iterable[LogPath]) -> bool:
         for path in paths:
@@ -104,7 +107,7 @@ class EditScope:
         return False
 
     def _pattern_on_node(self, pattern: str) -> str:
-        """Translate a glob pattern of the container, which may mount the node's logs anywhere."""
+        """Turn `/logs/*.log` into `/var/log/*.log` if the node's /var/log is mounted at /logs."""
         folder = fixed_folder(pattern)
         if pattern.startswith("/") and (node_folder := self.config.container.node_path(folder)):
             return posixpath.join(node_folder, posixpath.relpath(pattern, folder))

@@ -19,7 +19,10 @@ from lab.shippers.fixes.rules.otel_collector_pipeline import storage_folder, typ
 
 
 def separate_state(config: ShipperConfig, suffix: str) -> list[ConfigEdit]:
-    """Return the edits that add a suffix to each shared file, and a subfolder to each folder.
+    """Return the edits that give each shared file a suffix, and each shared folder a subfolder.
+
+    With the suffix "patched", /var/log/tail.db becomes /var/log/tail-patched.db, and the folder
+    /var/log/buffer becomes /var/log/buffer/patched.
 
     Raises:
         Refused: the command line names such a folder.
@@ -40,8 +43,7 @@ def _is_shared(config: ShipperConfig, path: str) -> bool:
     if not path or not container.node_path(path):
         return False
 
-    mount_path, _, _ = container.mount_of(path)
-    mounted_folder = container.node_path(mount_path)
+    mounted_folder = container.node_path(container.mount_of(path).path)
     if mounted_folder is None:
         return False
     private_folders = state_on_node(container, config.settings)
@@ -82,7 +84,7 @@ def _collector_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]
 
 def _filebeat_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     root = config.root
-    data_folder = config.settings.state_folders[0]
+    data_folder = config.settings.state_folders[0]  # Filebeat's `path.data` always comes first.
     if _is_shared(config, data_folder):
         if root.syntax.reader.options(*DATA_OPTIONS):
             raise Refused(
@@ -96,5 +98,5 @@ def _filebeat_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     queues = [root["queue"], *(output["queue"] for output in root["output"])]
     folders = [root["filebeat"]["registry"]["path"], *(queue["disk"]["path"] for queue in queues)]
     for folder in folders:
-        if folder.text().startswith("/"):
+        if folder.text().startswith("/"):  # A relative path has moved with the data folder.
             yield from _move_to_subfolder(config, folder, suffix)

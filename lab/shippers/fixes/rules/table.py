@@ -1,8 +1,12 @@
 """Lists the programs that have rules, and runs their rules on a deployment.
 
-A *rule* looks for one cause of lost lines. The rules run three times. The first run keeps the
-user's limits. The second may change them, so its further edits need `--allow change-limits`. The
-third covers the lines of all pods and not only the test's, so no test proves its further edits.
+A *rule* is a function that looks for one cause of lost lines in a config, and yields a fix for it.
+The rules run three times with different restrictions, and the results are compared:
+
+1. The first run keeps the limits that the user has set, such as `Retry_Limit 5`.
+2. The second may change them. Its additional edits need `--allow change-limits`.
+3. The third covers the logs of all pods, and not only those of the test's pods. No test can prove
+   its additional edits, so they are only reported as untested.
 
 To add a program, write its `find_fixes`, add it to `RULES`, and list its versions in `versions`.
 """
@@ -11,11 +15,10 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from dataclasses import replace
 
 from lab.logs.formats.table import FORMATS
-from lab.logs.formats.tree import ConfigEdit
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edit_lines import edit_lines
-from lab.shippers.fixes.edits import Choice, Fix, edits_of
+from lab.shippers.fixes.edits import Choice, Edit, Fix, edits_of, only_config_edits
 from lab.shippers.fixes.rules import filebeat, fluent_bit, otel_collector
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.versions import describe_version, version_needed
@@ -44,56 +47,61 @@ def find_fixes(
     if config.program not in RULES:
         return []
     scope = EditScope(config, allowed, writers.namespace, empty_dir, user_lines)
-    fixes = list(_fixes_with_marked_limits(scope))
-
-    rules = RULES[config.program]
-    for_all_pods = {fix.name: fix for fix in rules(replace(scope, namespace=""))}
-    tested = {(edit.file, edit.path) for edit in edits_of(fixes) if isinstance(edit, ConfigEdit)}
-
-    results = []
-    for fix in fixes:
-        untested = list(fix.untested)
-        for edit in for_all_pods.get(fix.name, fix).edits:
-            if isinstance(edit, ConfigEdit) and (edit.file, edit.path) not in tested:
-                untested += edit_lines(config, edit)
-        results.append(_fit_to_version(scope, replace(fix, untested=tuple(untested))))
-    return results
+    fixes = _with_untested_edits(scope, _fixes_with_marked_limits(scope))
+    return [_fit_to_version(scope, fix) for fix in fixes]
 
 
-def _fixes_with_marked_limits(scope: EditScope) -> Iterator[Fix]:
-    """Yield the fixes, and give the choice `change-limits` to those that change a user's limit.
+def _fixes_with_marked_limits(scope: EditScope) -> list[Fix]:
+    """Return the fixes, with the choice `change-limits` on those that change a user's limit.
 
     If that choice is not allowed, such edits form a fix of their own, such as "disk-buffer-limits".
     """
     rules = RULES[scope.config.program]
     other_choices = [choice for choice in scope.allowed if choice != "change-limits"]
-    within_limits = {fix.name: fix for fix in rules(replace(scope, allowed=other_choices))}
-    may_change_limits = "change-limits" in scope.allowed
-    if not may_change_limits:
-        yield from within_limits.values()
+    keeping = {fix.name: fix for fix in rules(replace(scope, allowed=other_choices))}
+    changing = rules(replace(scope, allowed=[*other_choices, "change-limits"]))
 
-    for fix in rules(replace(scope, allowed=[*other_choices, "change-limits"])):
-        smaller_fix = within_limits.get(fix.name)
-        edits_within_limits = smaller_fix.edits if smaller_fix else ()
-        limit_edits = tuple(edit for edit in fix.edits if edit not in edits_within_limits)
-        if not limit_edits:
-            if may_change_limits:
-                yield fix
-            continue
+    if "change-limits" in scope.allowed:
+        return [_marked(fix) if _limit_edits(fix, keeping) else fix for fix in changing]
 
-        marked = replace(fix, choices=(*fix.choices, "change-limits"))
-        if smaller_fix and not may_change_limits:
-            yield replace(marked, name=f"{fix.name}-limits", edits=limit_edits, note="")
-        else:
-            yield marked
+    fixes = list(keeping.values())
+    for fix in changing:
+        edits = _limit_edits(fix, keeping)
+        if edits and fix.name in keeping:
+            fixes.append(replace(_marked(fix), name=f"{fix.name}-limits", edits=edits, note=""))
+        elif edits:
+            fixes.append(_marked(fix))
+    return fixes
+
+
+def _limit_edits(fix: Fix, keeping: Mapping[str, Fix]) -> tuple[Edit, ...]:
+    """Return the edits of a fix that are missing from the run that keeps the user's limits."""
+    common_edits = keeping[fix.name].edits if fix.name in keeping else ()
+    return tuple(edit for edit in fix.edits if edit not in common_edits)
+
+
+def _marked(fix: Fix) -> Fix:
+    return replace(fix, choices=(*fix.choices, "change-limits"))
+
+
+def _with_untested_edits(scope: EditScope, fixes: list[Fix]) -> Iterator[Fix]:
+    """Add to each fix a description of what it would also change for the logs of other pods."""
+    rules = RULES[scope.config.program]
+    for_all_pods = {fix.name: fix for fix in rules(replace(scope, namespace=None))}
+    tested = {(edit.file, edit.path) for edit in only_config_edits(edits_of(fixes))}
+
+    for fix in fixes:
+        untested = list(fix.untested)
+        for edit in only_config_edits(for_all_pods.get(fix.name, fix).edits):
+            if (edit.file, edit.path) not in tested:
+                untested += edit_lines(scope.config, edit)
+        yield replace(fix, untested=tuple(untested))
 
 
 def _fit_to_version(scope: EditScope, fix: Fix) -> Fix:
     """Return the fix with the version that it needs, and without edits if the image is older."""
-    if not fix.edits and not fix.version_min:
-        return fix
-    needed = version_needed(scope.config.program, fix.edits, fix.version_min)
-    if scope.has_version(needed):
+    needed = version_needed(scope.config.program, fix)
+    if needed is None or scope.has_version(needed):
         return replace(fix, version_min=needed)
 
     note = (

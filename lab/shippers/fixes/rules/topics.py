@@ -1,7 +1,7 @@
-"""Puts a prefix before a shipper's Kafka topics.
+"""Puts a prefix before a shipper's Kafka topics, so that `logs` becomes `patched.logs`.
 
-The proof of a patch runs several copies of a shipper side by side, and all of them send the same
-lines. Only the topic tells which copy has delivered a line.
+To prove a patch, the lab runs several copies of a shipper side by side, and all of them send the
+same lines. Only the topic tells which copy has delivered a line.
 """
 
 from collections.abc import Iterator
@@ -13,6 +13,7 @@ from lab.shippers.fixes.rules.filebeat import enabled_outputs
 from lab.shippers.fixes.rules.fluent_bit_pipeline import plugin_of, read_pipeline
 from lab.shippers.fixes.rules.otel_collector_pipeline import type_of
 
+_FLUENT_BIT_DEFAULT_TOPIC = "fluent-bit"
 _COLLECTOR_DEFAULT_TOPICS = {
     "logs": "otlp_logs",
     "metrics": "otlp_metrics",
@@ -40,7 +41,7 @@ def prefix_topics(config: ShipperConfig, prefix: str) -> list[ConfigEdit]:
             raise _refusal(config, cause, "test one deployment at a time")
         case _:
             return []
-    return list(dict.fromkeys(edits))
+    return list(dict.fromkeys(edits))  # Several pipelines may share an exporter.
 
 
 def _refusal(config: ShipperConfig, cause: str, advice: str) -> Refused:
@@ -66,13 +67,15 @@ def _fluent_bit_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit
         if output["topic_key"].exists and output["dynamic_topic"].flag():
             raise _topic_from_record(config, "dynamic_topic")
 
-        # A variable stays as it is written, unless it holds several topics.
+        # `${TOPIC}` becomes `PREFIX${TOPIC}`. If it holds several topics, each needs the prefix,
+        # so the variable is replaced by its value.
         topics = output["topics"]
         written = ",".join(str(entry.value) for entry in topics)
         expanded = ",".join(topics.texts("topic"))
         names = written if written.count(",") == expanded.count(",") else expanded
 
-        prefixed = [prefix + name.strip() for name in (names or "fluent-bit").split(",")]
+        names = names or _FLUENT_BIT_DEFAULT_TOPIC
+        prefixed = [prefix + name.strip() for name in names.split(",")]
         yield from topics.set(",".join(prefixed))
 
 
