@@ -37,7 +37,7 @@ from lab.studies.single_run import RunRequest
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
-    from lab.shippers.planning.plan import PlannedTest
+    from lab.shippers.planning.planned_test import PlannedTest
 
 __all__ = [
     "JudgedFix",

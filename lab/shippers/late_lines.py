@@ -5,7 +5,7 @@ its next flush, or yet to find the log file. The wait covers what the shipper's 
 """
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from lab.logs.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
@@ -49,34 +49,40 @@ class Wait:
 def plan_wait(
     scenario: Scenario, outage_s: float, deployment: Deployment, asked_s: float | None = None
 ) -> Wait:
-    """Return the wait after a scenario with an outage of this length.
+    """Return the wait after a scenario. `asked_s` is the user's own wait, which is never shortened.
 
-    `asked_s` is the wait that the user has asked for, which is never shortened.
+    For example, after an outage of 60 s a shipper that pauses up to 30 s between retries gets
+    75 s. Once it delivers new lines, its retries are over after 35 s.
     """
     # A pause that doubles with each retry reaches about twice the outage.
     retry_pause_s = min(deployment.retry_pause_s, 2 * outage_s)
     silence_s = max(retry_pause_s, _discovery_wait_s(scenario, deployment))
 
-    after_outage_s = min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S)
-    usual_s = TOPIC_WAIT_S if scenario.affects_all_nodes else after_outage_s
-    needed_s = max(USUAL_WAIT_S, usual_s, retry_pause_s + RETRY_MARGIN_S, silence_s)
+    needed_s = max(_usual_wait_s(scenario, outage_s), retry_pause_s + RETRY_MARGIN_S, silence_s)
     at_most_s = deployment.flush_s + (asked_s or needed_s)
-
-    is_pause_unknown = outage_s and not deployment.retry_pause_s  # 0 stands for unknown.
-    if asked_s or is_pause_unknown:
-        retries_over_s = at_most_s
-    else:
-        last_retry_s = deployment.flush_s + max(retry_pause_s, FIRST_RETRY_S)
-        retries_over_s = min(at_most_s, last_retry_s + CONNECTED_MARGIN_S)
-
     can_pause_longer = outage_s and at_most_s < deployment.retry_pause_s < math.inf
-    return Wait(
+    wait = Wait(
         at_most_s=at_most_s,
-        retries_over_s=retries_over_s,
+        retries_over_s=at_most_s,
         pause_s=silence_s,
         unlikely_pause_s=deployment.retry_pause_s if can_pause_longer else 0.0,
-        next_retry_s=0.0 if asked_s else min(retry_pause_s, OUTAGE_WAIT_S),
     )
+
+    is_pause_unknown = outage_s and not deployment.retry_pause_s
+    if asked_s or is_pause_unknown:
+        return wait
+
+    # The config says when the last retry is due, so the wait can end earlier.
+    last_retry_s = deployment.flush_s + max(retry_pause_s, FIRST_RETRY_S)
+    retries_over_s = min(at_most_s, last_retry_s + CONNECTED_MARGIN_S)
+    next_retry_s = min(retry_pause_s, OUTAGE_WAIT_S)
+    return replace(wait, retries_over_s=retries_over_s, next_retry_s=next_retry_s)
+
+
+def _usual_wait_s(scenario: Scenario, outage_s: float) -> float:
+    if scenario.affects_all_nodes:
+        return TOPIC_WAIT_S
+    return max(USUAL_WAIT_S, min(OUTAGE_WAIT_S, outage_s + RETRY_MARGIN_S))
 
 
 def _discovery_wait_s(scenario: Scenario, deployment: Deployment) -> float:

@@ -92,7 +92,8 @@ def metrics_path(program: str) -> str | None:
 def parse_metrics(program: str, text: str) -> dict[str, float]:
     """Return the program's metrics that are in `METRICS`, each summed over its labels.
 
-    Text that cannot be parsed is skipped.
+    For example, two outputs of Fluent Bit with 3 and 4 errors give
+    `{"fluentbit_output_errors_total": 7}`. Text that cannot be parsed is skipped.
     """
     metrics = METRICS.get(program)
     if metrics is None:

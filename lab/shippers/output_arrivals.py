@@ -30,6 +30,10 @@ class ShipperArrivals:
         return [output for output, lines in self.by_output.items() if lines.seen]
 
     @property
+    def all_deliver(self) -> bool:
+        return len(self.delivering) == len(self.by_output)
+
+    @property
     def counted(self) -> list[Output]:
         """Return the outputs that must deliver every line.
 

@@ -39,14 +39,15 @@ EXPLORATION_EVENT = "exploration"
 
 Status = Literal["running", "completed", "aborted", "interrupted"]
 Harm = Literal["", "blocked output", "endless duplicates"]
+"""Harm is what a shipper does wrong apart from losing lines. The empty text means none."""
 
-_LOGS_REMOVED = (
+LOGS_REMOVED = (
     "The lab removes a deleted pod's log after 2 s, "
     "while the kubelet can leave it for up to a minute."
 )
 _TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
-    "short-lived-pods": {"worst_case": _LOGS_REMOVED, "needs_speed": True},
-    "deleted-pods": {"worst_case": _LOGS_REMOVED},
+    "short-lived-pods": {"worst_case": LOGS_REMOVED, "needs_speed": True},
+    "deleted-pods": {"worst_case": LOGS_REMOVED},
     "backlog": {
         "worst_case": (
             "The lab rotates the log every 20 s. "
@@ -55,7 +56,7 @@ _TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
         "needs_speed": True,
     },
 }
-"""These fields of `PlannedScenario` are filled in, by name, for a history that stores no steps."""
+"""Older histories store no steps. Their scenarios get these fields of `PlannedScenario` by name."""
 
 
 class _Stored(BaseModel):
@@ -289,6 +290,11 @@ class Count(_Stored):
         return self.cut + self.lost + self.never_arrived
 
     @property
+    def is_incomplete(self) -> bool:
+        """Return whether lines are missing, or the shipper has stopped sending."""
+        return bool(self.missing or self.stuck)
+
+    @property
     def is_certain_loss(self) -> bool:
         """Return whether something is wrong that a longer wait would not change."""
         if self.cut or self.stuck:
@@ -331,7 +337,7 @@ class Proof(_Stored):
 
     @classmethod
     def of_steps(cls, proofs: Sequence["Proof"]) -> "Proof":
-        """Return the proof of a whole scenario, which has happened if each applicable step has."""
+        """Merge the proofs of a scenario's steps. It has happened if each applicable step has."""
         applicable = [proof for proof in proofs if proof.applies]
         if proofs and not applicable:
             return proofs[0]
@@ -371,6 +377,10 @@ class ShipperOutcome(_Stored):
     silent_outputs: tuple[str, ...] = ()
     cost: Cost = Cost()
     longer_pause_s: float = 0.0
+
+    @property
+    def all_counts(self) -> list[Count]:
+        return [self.count, *self.outputs.values()]
 
 
 class ScenarioResult(_Stored):
@@ -425,3 +435,6 @@ class ShipperTest:
     results: Mapping[str, ScenarioResult]
     scrapes: Sequence[Scrape] = ()
     exploration: Exploration | None = None
+
+    def marks_of(self, scenario: str) -> list[Mark]:
+        return [mark for mark in self.marks if scenario in mark.scenarios]

@@ -11,6 +11,6 @@ from lab.report.template import render_with, template_environment
 _ENVIRONMENT = template_environment(Path(__file__).parent / "templates")
 
 
-def render_template(name: str, chart_data: dict[str, Any] | None, **context: Any) -> str:
+def render_template(name: str, chart_data: dict[str, Any] | None = None, **context: Any) -> str:
     """Render a template of this package, like `lab.report.template.render_template`."""
     return render_with(_ENVIRONMENT.get_template(name), chart_data, context)

@@ -10,7 +10,6 @@ import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
-from importlib import resources
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
@@ -18,22 +17,17 @@ from lab.adapters.kube import NAMESPACES, Kube, Object
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
 from lab.core.polling import poll
-from lab.faults.line_writers import ORDERS_FOLDER, WRITER_LABEL, WRITER_NAME
+from lab.faults.line_writers import ORDERS_FOLDER
 from lab.logs import containers, host_paths
 from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.destinations.destination import Destination
 from lab.logs.no_lines import nothing_delivered_error
-from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS
 from lab.logs.tally import parse_tallies
-from lab.logs.writer_pods import (
-    CONTAINER_NAME,
-    LAB_NAMESPACE,
-    OWNER_KIND,
-    WORKLOAD_NAME,
-    WriterPods,
-)
+from lab.logs.writer_pods import CONTAINER_NAME, LAB_NAMESPACE, WriterPods
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.output_arrivals import arrivals_by_shipper
+from lab.shippers.shipper_pods import ShipperPod, pods_of
+from lab.shippers.writer_objects import script_config_map, writer_manifest
 
 PODS_CACHE_S = 1.0
 """Scenarios ask for the shippers' pods twice a second, and each list costs the API server CPU."""
@@ -45,8 +39,6 @@ SHELL_TIMEOUT_S = 30.0
 ACCOUNT_TIMEOUT_S = 60.0
 """Kubernetes gives a new namespace its service account within a second on an idle machine."""
 
-_TALLY_FOLDER = "/var/lib/cascade-lab/tally"
-_SCRIPT_FOLDER = "/etc/line-writer"
 _retry_if_unavailable = retry(
     retry=retry_if_exception_type(Unavailable), stop=stop_after_attempt(3), reraise=True
 )
@@ -94,20 +86,6 @@ class ContainerUsage:
     memory_bytes: int | None
 
 
-@dataclass(frozen=True, slots=True)
-class ShipperPod:
-    """Describes a shipper's pod. `container_id` is empty until the container has started once."""
-
-    name: str
-    uid: str
-    container_id: str = ""
-    ready: bool = False
-    restarts: int = 0
-    last_exit_code: int | None = None
-    oom_killed: bool = False
-    grace_s: int = 30
-
-
 class Testbed:
     """Holds the connections of a shipper test, and acts on its writers and shippers.
 
@@ -148,14 +126,7 @@ class Testbed:
         """Store the writers' program in the ConfigMap that owns them, and delete old tallies."""
         self._cluster.nodes.delete_counters()
 
-        script = resources.files("lab.shippers.scenarios").joinpath("writer.py")
-        config_map = {
-            "apiVersion": "v1",
-            "kind": OWNER_KIND,
-            "metadata": {"name": WORKLOAD_NAME, "labels": {WRITER_LABEL: WRITER_NAME}},
-            "data": {"writer.py": script.read_text(encoding="utf-8")},
-        }
-        created = self._kube.create(f"{self._namespace_path}/configmaps", config_map)
+        created = self._kube.create(f"{self._namespace_path}/configmaps", script_config_map())
         self._owner_uid = created["metadata"]["uid"]
 
         if self.writers.namespace != LAB_NAMESPACE:
@@ -163,7 +134,7 @@ class Testbed:
 
     def create_writer(self, node: str, pod: str) -> None:
         """Create a writer pod, which writes counted lines once it has an `Order`."""
-        manifest = _writer_manifest(node, pod, self.writers, self._owner_uid)
+        manifest = writer_manifest(node, pod, self.writers, self._owner_uid)
         self._kube.create(f"{self._namespace_path}/pods", manifest)
 
     @_retry_if_unavailable
@@ -215,11 +186,8 @@ class Testbed:
         if node not in self._pod_lists or now_s - self._pod_lists[node].at_s >= age_s_max:
             self._pod_lists[node] = _PodList(now_s, self._list_pods(node))
 
-        by_shipper = {}
-        for name, deployment in self.deployments.items():
-            pods = [pod for pod in self._pod_lists[node].pods if _belongs_to(pod, deployment)]
-            by_shipper[name] = [_shipper_pod(pod, deployment.workload.container) for pod in pods]
-        return by_shipper
+        pods = self._pod_lists[node].pods
+        return {name: pods_of(deployment, pods) for name, deployment in self.deployments.items()}
 
     def shippers_are_ready(self, node: str) -> bool:
         """Return whether each shipper has one pod on the node, which is ready."""
@@ -269,7 +237,7 @@ class Testbed:
         deployment = self.deployments[name]
         port = deployment.metrics_port
         path = metrics_path(deployment.program)
-        if port is None or path is None or not pod.container_id:
+        if port is None or path is None or not pod.has_started:
             return {}
 
         with contextlib.suppress(LabError):
@@ -297,10 +265,8 @@ class Testbed:
         script = "\n".join(
             _disk_script(deployment, pods[name]) for name, deployment in self.deployments.items()
         )
-        sizes_kib = self._shell(node, script).split()
-        return {
-            name: 1024 * int(kib) for name, kib in zip(self.deployments, sizes_kib, strict=False)
-        }
+        sizes_kib = zip(self.deployments, self._shell(node, script).split(), strict=False)
+        return {name: 1024 * int(kib) for name, kib in sizes_kib}
 
     def log_tail(self, name: str, pod: ShipperPod) -> str:
         """Return the end of the log of a shipper's pod, without secrets."""
@@ -321,14 +287,14 @@ class Testbed:
         shipper_by_container = {}
         for name, pods in pods_by_shipper.items():
             for pod in reversed(pods):
-                if pod.container_id:
+                if pod.has_started:
                     shipper_by_container[pod.container_id] = name
 
         readings = self._cluster.nodes.cgroup_usage(node, list(shipper_by_container))
         usage = {}
         for container_id, name in shipper_by_container.items():
             if container_id in readings:
-                cpu_s, memory_bytes = readings[container_id][:2]
+                cpu_s, memory_bytes, _disk_bytes = readings[container_id]
                 usage[name] = ContainerUsage(container_id, cpu_s, memory_bytes)
         return usage
 
@@ -383,84 +349,11 @@ def _disk_script(deployment: Deployment, pods: Sequence[ShipperPod]) -> str:
     # The wildcards stay outside the quotes, so that the shell expands them.
     paths = ["*".join(map(shlex.quote, path.split("*"))) for path in deployment.state_paths]
     for pod in pods:
-        paths.append(
-            f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir"
-        )
+        volumes = f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir"
+        # What a container writes to its root file system is in the overlay's upper folder.
         rootfs = shlex.quote(f"/{pod.container_id}/rootfs ")
-        paths.append(f"$(grep -F {rootfs} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)")
+        layer = f"$(grep -F {rootfs} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)"
+        paths += [volumes, layer]
+
+    # The last line of du has the total. Without any path, it would measure the current folder.
     return f"{{ du -skc /dev/null {' '.join(paths)} 2>/dev/null || true; }} | tail -n 1 | cut -f 1"
-
-
-def _belongs_to(pod: Object, deployment: Deployment) -> bool:
-    labels = pod["metadata"]["labels"]
-    if labels[OWNER_LABEL] != deployment.name:
-        return False
-    return bool(deployment.workload.selector.items() <= labels.items())
-
-
-def _shipper_pod(pod: Object, container: str) -> ShipperPod:
-    statuses = pod.get("status", {}).get("containerStatuses", ())
-    status: Object = next((status for status in statuses if status["name"] == container), {})
-    last_exit = status.get("lastState", {}).get("terminated") or {}
-    is_being_deleted = "deletionTimestamp" in pod["metadata"]
-
-    return ShipperPod(
-        name=pod["metadata"]["name"],
-        uid=pod["metadata"]["uid"],
-        container_id=status.get("containerID", "").rpartition("//")[2],
-        ready=bool(status.get("ready")) and not is_being_deleted,
-        restarts=status.get("restartCount", 0),
-        last_exit_code=last_exit.get("exitCode"),
-        oom_killed=last_exit.get("reason") == "OOMKilled",
-        grace_s=pod["spec"].get("terminationGracePeriodSeconds", 30),
-    )
-
-
-def _writer_manifest(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Object:
-    """Return a writer's pod, whose log has the same path as that of a workload pod."""
-    owner = {
-        "apiVersion": "v1",
-        "kind": OWNER_KIND,
-        "name": WORKLOAD_NAME,
-        "uid": owner_uid,
-        "controller": True,
-    }
-    metadata = {
-        "name": pod,
-        "labels": {**writers.all_labels, WRITER_LABEL: WRITER_NAME},
-        "annotations": dict(writers.annotations),
-        "ownerReferences": [owner],
-    }
-
-    host_folders = {"orders": ORDERS_FOLDER, "tally": _TALLY_FOLDER}
-    volumes = [
-        {"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
-        for name, path in host_folders.items()
-    ]
-    mounts = {**host_folders, "script": _SCRIPT_FOLDER}
-    container = {
-        "name": CONTAINER_NAME,
-        "image": SHIPPERS[DEFAULT_SHIPPER].image,
-        "imagePullPolicy": "Never",
-        "command": [
-            "python3",
-            "-S",
-            f"{_SCRIPT_FOLDER}/writer.py",
-            pod,
-            ORDERS_FOLDER,
-            _TALLY_FOLDER,
-        ],
-        "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}},
-        "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
-    }
-
-    spec = {
-        "nodeName": node,
-        "restartPolicy": "OnFailure",
-        "automountServiceAccountToken": False,
-        "enableServiceLinks": False,
-        "terminationGracePeriodSeconds": 5,
-        "containers": [container],
-        "volumes": [*volumes, {"name": "script", "configMap": {"name": WORKLOAD_NAME}}],
-    }
-    return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}

@@ -14,7 +14,7 @@ from lab.cli.example_command import RECORDED_FIX_FOLDER, RECORDED_RUN_FOLDER
 from lab.core import screen
 from lab.core.formatting import NBSP
 from lab.shippers.proof.comparison import diff_lines, read_comparison, read_result
-from lab.shippers.scorecard.terminal import MARKS
+from lab.shippers.scorecard.styles import MARKS
 from lab.shippers.scorecard.wording import short_result
 from scripts.manual.markdown import BLOCK_COLUMNS, code_block
 

@@ -14,8 +14,8 @@ from lab.logs.deployment import Deployment
 from lab.shippers.results import PlannedFix
 
 PROGRAM = "syslog-ng"
-_SETTING = re.compile(r"(?m)^ *([\w.-]+)\(([^\s{(][^\n()]*?)\)?$")
-"""A setting is a line with a key and a plain value, as in `key(value)`."""
+_SETTING = re.compile(r"(?m)^ *(?P<key>[\w.-]+)\((?P<value>[^\s{(][^\n()]*?)\)?$")
+"""This matches a line with a plain value, such as `sync-send(yes)`, but not a block's start."""
 _COMMENT_LINE = re.compile(r"(?m)^\s*#.*$")
 
 
@@ -53,7 +53,10 @@ def _config_without_comments(deployment: Deployment) -> str:
 
 
 def _has_setting(config: str, key: str, value: str) -> bool:
-    """Return whether the config has a setting. For a path or a variable, any value matches."""
+    """Return whether the config has a setting, as `sync-send(yes)` or `sync-send ( "yes" )`.
+
+    For a path or a variable in backticks, any value matches.
+    """
     pattern = rf"(?<![\w./-]){re.escape(key)}[\s(]+[\"']?"
 
     accepts_any_value = "/" in value or "`" in value

@@ -87,12 +87,10 @@ class ShipperRequest:
             cause = "--thorough includes those of --quick"
             raise Refused("choose the scenarios", cause, "leave one of them out")
 
-        if (
-            self.explore_minutes is not None
-            and not 1 <= self.explore_minutes <= EXPLORE_MINUTES_MAX
-        ):
+        minutes = self.explore_minutes
+        if minutes is not None and not 1 <= minutes <= EXPLORE_MINUTES_MAX:
             cause = f"the time must be from 1 to {EXPLORE_MINUTES_MAX} minutes"
-            raise Refused(f"explore for {self.explore_minutes:g} minutes", cause, "--explore 20")
+            raise Refused(f"explore for {minutes:g} minutes", cause, "--explore 20")
 
         if not _is_whole_number(self.seed):
             cause = "it must be a whole number, 0 or more"
@@ -157,23 +155,21 @@ class ShipperRequest:
             lines.append(shlex.join(without_set_values(words)))
         return "\n".join(lines)
 
-    def _test_options(self) -> list[str]:
+    def _test_options(self) -> Iterator[str]:
         flags = {"--quick": self.quick, "--thorough": self.thorough, "--all-nodes": self.all_nodes}
-        words = [flag for flag, is_set in flags.items() if is_set]
+        yield from (flag for flag, is_set in flags.items() if is_set)
 
         for file in self.variants:
-            words += ["--variant", str(file)]
+            yield from ("--variant", str(file))
         for scenario in self.scenarios:
-            words += ["--scenario", str(scenario)]
+            yield from ("--scenario", str(scenario))
         if self.explore_minutes is not None:
-            words += ["--explore", f"{self.explore_minutes:g}", "--seed", str(self.seed)]
+            yield from ("--explore", f"{self.explore_minutes:g}", "--seed", str(self.seed))
         for name in self.accept:
-            words += ["--accept", name]
+            yield from ("--accept", name)
         if self.wait_s is not None:
-            words += ["--wait", f"{self.wait_s:g}"]
-        return [*words, *self._limit_options(), *_writer_options(self.writers)]
+            yield from ("--wait", f"{self.wait_s:g}")
 
-    def _limit_options(self) -> Iterator[str]:
         if self.max_duplicates is not None:
             yield from ("--max-duplicates", str(self.max_duplicates))
         if self.max_memory is not None:
@@ -182,6 +178,7 @@ class ShipperRequest:
             yield from ("--max-disk", str(self.max_disk))
         if self.max_burst is not None:
             yield from ("--max-burst", f"{self.max_burst:g}")
+        yield from _writer_options(self.writers)
 
 
 def parse_bytes(option: str, size: str | int | None) -> int | None:
@@ -191,9 +188,8 @@ def parse_bytes(option: str, size: str | int | None) -> int | None:
 
     size_bytes = int(parse_size(str(size)) or 0)
     if not size_bytes:
-        raise Refused(
-            f"use {option} {size!r}", "it is not a size above 0", f"{option} 200Mi, or 1.5GB"
-        )
+        advice = f"{option} 200Mi, or 1.5GB"
+        raise Refused(f"use {option} {size!r}", "it is not a size above 0", advice)
     return size_bytes
 
 
@@ -216,6 +212,7 @@ def _writer_options(writers: WriterPods) -> Iterator[str]:
 
 
 def _input_options(source: ShipperInput) -> Iterator[str]:
+    """Yield an input's fields as options: `values=["a.yaml"]` becomes `--values a.yaml`."""
     for name, value in source.model_dump(exclude={"path"}, exclude_defaults=True).items():
         option = _OPTIONS_BY_FIELD.get(name, f"--{name}")
         entries = value if isinstance(value, list) else [value]

@@ -1,30 +1,24 @@
 """Fits the plan of a shipper test into one screen.
 
-The plan's rows are ranked by their labels, so that what decides whether the test is valid comes
-first. Those that fit are shown in their original order.
+The plan is a list of rows, each with a label and a text, such as `Memory  at most 200 MB`. A row
+with the label `Shipper` begins the rows of a shipper. Rows are ranked by their labels, and those
+that fit are shown in their original order.
 """
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import NamedTuple
 
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.screen import wrap
 from lab.logs.plan import LABEL_WIDTH, PlanRow
 
+_LIMIT_LABELS = ("Duplicates", "Memory", "Disk", "CPU burst", "Accepted")
 _LABELS_BY_RANK = (
     ("Shipper", "Scenarios", "Last test", "Explore"),
     ("Outputs", "Brokers", "Topics", "Untried", "Warnings", "Image", "Unchecked"),
-    (
-        "Runs as",
-        "Tested",
-        "Not tested",
-        "Writers",
-        "Duplicates",
-        "Memory",
-        "Disk",
-        "CPU burst",
-        "Accepted",
-    ),
+    ("Runs as", "Tested", "Not tested", "Writers", *_LIMIT_LABELS),
     ("Images", "Server", "Filters", "Not run"),
     ("Flush", "Node state"),
 )
@@ -36,49 +30,61 @@ _HIDDEN_NOUNS = {
     "Substituted": "substitution",
     "Left out": "omission",
 }
+"""The last row counts the hidden rows with these labels, as in `2 more warnings`."""
 _SUMMARY_LINES = 2
+
+
+class _RankedRow(NamedTuple):
+    """Sorts the most important row first."""
+
+    rank: int
+    turn: int
+    position: int
+    row: PlanRow
 
 
 def wrapped_rows(rows: Sequence[PlanRow], columns: int) -> list[str]:
     """Return all rows as lines of at most this width. A label that repeats is shown once."""
-    lines: list[str] = []
+    lines = []
     previous_label = ""
     for row in rows:
-        shows_label = row.label != previous_label or row.label == "Shipper"
-        lines += _wrap_row(row, columns, shows_label=shows_label)
+        is_repeat = row.label == previous_label and row.label != "Shipper"
+        label = "" if is_repeat else row.label
+        first, *others = wrap(row.text, columns=columns - LABEL_WIDTH)
+        lines.append(label.ljust(LABEL_WIDTH) + first)
+        lines += [" " * LABEL_WIDTH + line for line in others]
         previous_label = row.label
     return lines
 
 
 def fitted_rows(rows: Sequence[PlanRow], columns: int, height: int) -> list[str]:
     """Return the most important rows in at most `height` lines, and say what --verbose adds."""
-    shown = set()
     room = height - _SUMMARY_LINES
-    for index in _indexes_by_importance(rows):
-        needed = len(_wrap_row(rows[index], columns))
+    fitting = []
+    for ranked in sorted(_rank(rows)):
+        needed = len(wrapped_rows([ranked.row], columns))
         if needed <= room:
-            shown.add(index)
+            fitting.append(ranked)
             room -= needed
+    visible = [ranked.row for ranked in sorted(fitting, key=attrgetter("position"))]
 
-    hidden = Counter(row.label for index, row in enumerate(rows) if index not in shown)
+    hidden = Counter(row.label for row in rows) - Counter(row.label for row in visible)
     parts = [
         pluralize(hidden[label], noun) for label, noun in _HIDDEN_NOUNS.items() if hidden[label]
     ]
     summary = PlanRow("More", f"--verbose also lists {join_with_and([*parts, 'the rounds'])}.")
-    shown_rows = [rows[index] for index in sorted(shown)]
-    return wrapped_rows([*shown_rows, summary], columns)
+    return wrapped_rows([*visible, summary], columns)
 
 
-def _indexes_by_importance(rows: Sequence[PlanRow]) -> list[int]:
-    """Return the indexes of the rows that have a rank, the most important first.
+def _rank(rows: Sequence[PlanRow]) -> Iterator[_RankedRow]:
+    """Yield the rows that have a rank.
 
     Within a rank, the shippers take turns, so each shows its first warning before any shows a
-    second. All further warnings share the second turn, and so keep their original order.
+    second. All further warnings share the second turn.
     """
-    sort_keys = {}
     rows_by_label = Counter[str]()
-    for index, row in enumerate(rows):
-        if row.label == "Shipper":  # The next shipper's rows begin.
+    for position, row in enumerate(rows):
+        if row.label == "Shipper":
             rows_by_label.clear()
         rows_by_label[row.label] += 1
 
@@ -86,11 +92,4 @@ def _indexes_by_importance(rows: Sequence[PlanRow]) -> list[int]:
         if row.label == "Warnings":
             turn = min(turn, 2)
         if row.label in _RANKS:
-            sort_keys[index] = (_RANKS[row.label], turn)
-    return sorted(sort_keys, key=lambda index: sort_keys[index])
-
-
-def _wrap_row(row: PlanRow, columns: int, *, shows_label: bool = True) -> list[str]:
-    label = row.label if shows_label else ""
-    first, *others = wrap(row.text, columns=columns - LABEL_WIDTH)
-    return [label.ljust(LABEL_WIDTH) + first, *(" " * LABEL_WIDTH + line for line in others)]
+            yield _RankedRow(_RANKS[row.label], turn, position, row)

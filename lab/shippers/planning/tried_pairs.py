@@ -41,17 +41,11 @@ def untried_sentences(deployment: Deployment) -> list[str]:
     program = _program_name(deployment)
     sentences = []
     for kind in dict.fromkeys(output.kind for output in deployment.outputs):
-        extent = TRIED_PAIRS.get((program, kind))
-        if extent == "with faults":
-            continue
-
-        experience = (
-            "has run in the lab only without faults" if extent else "has never run in the lab"
-        )
-        sentences.append(
-            f"{program} {experience} with this destination ({PROTOCOLS[kind]}), "
-            "so a failure may be the lab's."
-        )
+        ending = f"with this destination ({PROTOCOLS[kind]}), so a failure may be the lab's."
+        if (program, kind) not in TRIED_PAIRS:
+            sentences.append(f"{program} has never run in the lab {ending}")
+        elif TRIED_PAIRS[program, kind] == "without faults":
+            sentences.append(f"{program} has run in the lab only without faults {ending}")
     return sentences
 
 
@@ -61,5 +55,5 @@ def _program_name(deployment: Deployment) -> str:
     if not deployment.program_title.startswith(UNKNOWN_PROGRAM):
         return deployment.program_title
 
-    repository = split_image_name(deployment.images[0])[1]
-    return repository.rpartition("/")[2]
+    _registry, repository, _tag = split_image_name(deployment.images[0])
+    return repository.split("/")[-1]

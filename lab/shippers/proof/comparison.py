@@ -4,20 +4,20 @@ The folder has fix.json and a subfolder for each test. The *deciding* test is th
 the patch was chosen. A later *busy* test may check that patch on a node with many writing pods.
 """
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import ValidationError
 
 from lab.core.errors import Refused
 from lab.core.stored import open_stored
 from lab.shippers.fixes.results import RESULT_FILE, FixResult
-from lab.shippers.proof.pairs import OUTCOMES_WITH_PATCH, with_busy_node
+from lab.shippers.proof.judge import OUTCOMES_WITH_PATCH, with_busy_node
 from lab.shippers.results import ShipperTest
 from lab.shippers.scorecard.history import read_shipper_test
-from lab.shippers.scorecard.judge import ShipperVerdict, judge_shipper_test
+from lab.shippers.scorecard.judge import judge_shipper_test
+from lab.shippers.scorecard.verdicts import ScenarioVerdict, ShipperVerdict
 
 LineKind = Literal["file", "hunk", "added", "removed", "context"]
 _KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
@@ -31,13 +31,19 @@ _KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
 _NEXT_STEP = "restore the file, or run lab shipper fix again"
 
 
+class DiffLine(NamedTuple):
+    """Holds a line of a unified diff, without its line end."""
+
+    kind: LineKind
+    text: str
+
+
 @dataclass(frozen=True, slots=True)
 class Comparison:
     """Holds the result of a fix with the verdicts of its deciding test.
 
     Args:
-        folder: has fix.json.
-        result: the content of that file.
+        result: the content of fix.json in `folder`.
         test: the deciding test, or None if the result names none.
         sides: the verdict on the original deployment and, if it ran, on the patched one. They are
             named `original` and `patched`.
@@ -56,23 +62,23 @@ class Comparison:
         return bool(result.diff) and result.outcome in OUTCOMES_WITH_PATCH and not result.worse
 
     @property
-    def changed_lines(self) -> list[tuple[LineKind, str]]:
-        lines = diff_lines(self.result.diff)
-        return [(kind, line) for kind, line in lines if kind in ("added", "removed")]
+    def changed_lines(self) -> list[DiffLine]:
+        return [line for line in diff_lines(self.result.diff) if line.kind in ("added", "removed")]
 
     @property
-    def hidden_settings(self) -> tuple[str, ...]:
-        """Return the changed settings if new files or copied lines bury them in the diff, or ()."""
+    def diff_hides_settings(self) -> bool:
+        """Return whether new files or copied lines make the changed settings hard to find."""
+        settings = self.result.settings
         has_new_file = "\nnew file mode " in self.result.diff
-        is_mostly_copied = len(self.changed_lines) > 2 * len(self.result.settings)
-        return self.result.settings if has_new_file or is_mostly_copied else ()
+        is_mostly_copied = len(self.changed_lines) > 2 * len(settings)
+        return bool(settings) and (has_new_file or is_mostly_copied)
 
     @property
-    def kept(self) -> ShipperVerdict | None:
-        """Return the verdict on the deployment that the user is left with."""
+    def remaining_verdicts(self) -> list[ScenarioVerdict]:
+        """Return the verdicts on the patched deployment, or on the original without a patch."""
         if not self.sides:
-            return None
-        return self.sides[-1] if self.has_patch else self.sides[0]
+            return []
+        return self.sides[-1].scenarios if self.has_patch else self.sides[0].scenarios
 
 
 def read_result(folder: Path) -> FixResult:
@@ -135,17 +141,14 @@ def _read_sides(
     return test, tuple(sides)
 
 
-def diff_lines(diff: str) -> Iterator[tuple[LineKind, str]]:
-    """Yield the kind and the text of each line of a unified diff, without its line end."""
-    lines = [line.removesuffix("\r") for line in diff.removesuffix("\n").split("\n")]
-    starts = [line[:4] for line in lines]
+def diff_lines(diff: str) -> list[DiffLine]:
+    """Split a unified diff into lines, and say of each what it is."""
+    texts = [line.removesuffix("\r") for line in diff.removesuffix("\n").split("\n")]
+    kinds = [_KINDS_BY_FIRST_CHARACTER.get(text[:1], "file") for text in texts]
 
-    # A removed line can begin like a file's header, so only a pair before a hunk counts as one.
-    header_places = set()
-    for place in range(len(lines)):
-        if starts[place : place + 3] == ["--- ", "+++ ", "@@ -"]:
-            header_places |= {place, place + 1}
-
-    for place, line in enumerate(lines):
-        kind = "file" if place in header_places else _KINDS_BY_FIRST_CHARACTER.get(line[:1], "file")
-        yield kind, line
+    # A removed line can begin with "--- " too. In a file's header, "+++ " and a hunk follow it.
+    for index in range(len(texts)):
+        starts = [text[:4] for text in texts[index : index + 3]]
+        if starts == ["--- ", "+++ ", "@@ -"]:
+            kinds[index] = kinds[index + 1] = "file"
+    return list(map(DiffLine, kinds, texts))

@@ -34,10 +34,10 @@ def render_fix_markdown(comparison: Comparison) -> str:
 
 def _patch_section(comparison: Comparison) -> list[str]:
     lines = ["", "### The patch"]
-    settings = comparison.hidden_settings
-    if settings:
-        lines += ["", "It changes these settings:", "", *code_block("\n".join(settings), "text")]
+    if comparison.diff_hides_settings:
+        settings = "\n".join(comparison.result.settings)
+        lines += ["", "It changes these settings:", "", *code_block(settings, "text")]
 
-    diff = "\n".join(line for _, line in diff_lines(comparison.result.diff))
+    diff = "\n".join(line.text for line in diff_lines(comparison.result.diff))
     notes = [f"- **Note:** {with_code(note)}" for note in wording.patch_sentences(comparison)]
     return [*lines, "", *code_block(diff, "diff"), "", *notes]

@@ -4,15 +4,14 @@ The page has no charts. Its rows link to the reports of the tests, which lie in 
 """
 
 from collections.abc import Mapping
-from typing import Any
 from urllib.parse import quote
 
 from lab.shippers.fixes.results import EXIT_CODES
 from lab.shippers.proof import wording
 from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.results import ShipperTest
-from lab.shippers.scorecard.judge import ShipperVerdict
-from lab.shippers.scorecard.page import scorecard_rows
+from lab.shippers.scorecard.page import TableRow, scorecard_rows
+from lab.shippers.scorecard.verdicts import ShipperVerdict
 from lab.shippers.scorecard.wording import COST_TITLES
 from lab.shippers.template import render_template
 
@@ -27,28 +26,27 @@ def render_fix_page(comparison: Comparison) -> str:
 
     return render_template(
         "fix.html.j2",
-        None,
         comparison=comparison,
         wording=wording,
         exit_code=EXIT_CODES[result.outcome],
-        diff=list(diff_lines(result.diff)),
+        diff=diff_lines(result.diff),
         rows=_rows(comparison, reports),
         cost_titles=COST_TITLES,
         reports=reports,
     )
 
 
-def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[dict[str, Any]]:
+def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[TableRow]:
     """Return a row for each scenario. One that ran in both tests links to the later test."""
     result = comparison.result
-    rows: dict[str, dict[str, Any]] = {}
+    rows = {}
     for name, test in ((result.test, comparison.test), (result.busy_test, comparison.busy_test)):
         if test is None:
             continue
 
         sides = [_with_scenarios_of(test, side) for side in comparison.sides]
         for row in scorecard_rows(test, sides, charts_page=reports[name]):
-            rows[row["scenario"].name] = row
+            rows[row.scenario.name] = row
     return list(rows.values())
 
 

@@ -8,7 +8,6 @@ from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
-from pathlib import Path
 
 from lab.backends import shipper_input
 from lab.core.errors import Refused
@@ -30,14 +29,16 @@ from lab.shippers.fixes.patches.patch import Patch, make_patch
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.user_files import read_user_lines
 from lab.shippers.fixes.versions import version_note
-from lab.shippers.planning.plan import PlannedTest, image_rows, plan_deployments
+from lab.shippers.planning.description import image_rows
+from lab.shippers.planning.plan import plan_deployments
+from lab.shippers.planning.planned_test import PlannedTest
 from lab.shippers.planning.scenario_selection import ScenarioSelection, select_scenarios
-from lab.shippers.proof.pairs import COMPARED_SCENARIO, ORIGINAL, Versions, first_versions
+from lab.shippers.proof.pairs import ORIGINAL, Versions, first_versions
 from lab.shippers.proof.plan_screen import PlanScreen
 from lab.shippers.proof.request import FixRequest
+from lab.shippers.proof.scenario_choice import EarlierTest, read_earlier_test, with_harm_scenarios
 from lab.shippers.proof.values_notes import values_notes
-from lab.shippers.scenarios.table import BUSY_NODE, HARM_SCENARIOS, SCENARIOS, find_scenarios
-from lab.shippers.scorecard.stored import judge_folder
+from lab.shippers.scenarios.table import BUSY_NODE
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,7 +54,7 @@ class FixPlan:
         stored_name: the deployment's name in the test of `--from`, or "" without that option.
         helm: returns the path of helm.
         kubectl: returns the path of kubectl.
-        find: returns all fixes for a config, with the user's options such as `--allow` applied.
+        find_fixes: returns all fixes for a config, under the user's options such as `--allow`.
     """
 
     request: FixRequest
@@ -64,12 +65,13 @@ class FixPlan:
     stored_name: str
     helm: FindProgram
     kubectl: FindProgram
-    find: Callable[[ShipperConfig], list[Fix]]
+    find_fixes: Callable[[ShipperConfig], list[Fix]]
 
     @property
     def candidates(self) -> list[Fix]:
         """Return the fixes that the tests try."""
-        return [fix for fix in self.fixes if fix.edits and self.request.allows(fix)]
+        with_edits = [fix for fix in self.fixes if fix.edits]
+        return [fix for fix in with_edits if self.request.allows(fix)]
 
     @property
     def command(self) -> str:
@@ -117,11 +119,7 @@ class FixPlan:
             cause = "it has changed since the tests began"
             raise Refused(f"patch {self.draft.label}", cause, "run the command again")
 
-        names = {fix.name for fix in fixes}
-
-        def find_edits(config: ShipperConfig) -> list[Edit]:
-            return edits_of(fix for fix in self.find(config) if fix.name in names)
-
+        find_edits = partial(self._find_edits, {fix.name for fix in fixes})
         patch = make_patch(
             source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits
         )
@@ -143,6 +141,9 @@ class FixPlan:
         request = replace(self.request.test, inputs=[self.request.source] * len(versions))
         return replace(plan_deployments(request, deployments, self.selection), command=self.command)
 
+    def _find_edits(self, names: Collection[str], config: ShipperConfig) -> list[Edit]:
+        return edits_of(fix for fix in self.find_fixes(config) if fix.name in names)
+
     def _deployment_of(self, name: str, fixes: frozenset[str]) -> Deployment:
         source = self.request.source
         edits = edits_of(fix for fix in self.candidates if fix.name in fixes)
@@ -151,23 +152,16 @@ class FixPlan:
 
         # Only the original's images were checked, so a version reuses their replacement images.
         stand_ins = self.original.stand_in_images
-        notes = dict.fromkeys(version.substitutions)
+        notes = dict.fromkeys(version.substitutions)  # This keeps each note once, in order.
         for note in self.original.substitutions:
             if any(image in note for image in stand_ins):
                 notes.setdefault(note)
         return replace(version, substitutions=tuple(notes), stand_in_images=stand_ins)
 
     def _adapt(self, draft: Draft) -> Deployment:
+        """Turn the user's objects into those that the lab installs."""
         writers = self.request.test.writers
         return adapt_draft(copy_draft(draft), self.request.source, writers=writers)
-
-
-@dataclass(frozen=True, slots=True)
-class _StoredTest:
-    """Holds the deployment's name in the test of `--from`, and the scenarios still to fix."""
-
-    name: str
-    open_scenarios: set[str]
 
 
 def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False) -> FixPlan:
@@ -181,15 +175,12 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     kubectl = partial(ensure_kubectl, console)
     with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
         draft = read_input(source, helm, kubectl)
-    original = adapt_draft(copy_draft(draft), source, writers=request.test.writers)
-    if original.program not in PATCHED_PROGRAMS:
-        cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
-        advice = "lab shipper test shows its losses, and prints advice for syslog-ng"
-        raise Refused(f"fix {draft.label}", cause, advice)
+    original = _patchable_deployment(draft, request)
 
-    stored = None
+    earlier = None
     if request.stored:
-        request, stored = _reuse_test(request.stored, request, original)
+        earlier = read_earlier_test(request.stored, request.test, original)
+        request = replace(request, test=earlier.request)
 
     config = read_config(draft, source)
     find = partial(
@@ -202,27 +193,23 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     all_fixes = find(config)
 
     selection = select_scenarios(request.test)
-    if stored is None or stored.open_scenarios:
-        selection = _with_harm_scenarios(selection, request, original, all_fixes)
+    if earlier is None or earlier.open_scenarios:
+        selection = with_harm_scenarios(selection, request, original, all_fixes)
     test = plan_deployments(request.test, [original], selection)
+    fixes = _fixes_for(test, all_fixes, earlier)
 
-    wanted = {scenario.copy_of or scenario.name for scenario in chain(*test.rounds)}
-    wanted -= set(test.accepted)
-    if stored:
-        wanted &= stored.open_scenarios
-    fixes = [fix for fix in all_fixes if wanted & set(fix.scenarios)]
-
-    (original,), images = shipper_input.with_checked_images([original], dry_run=dry_run)
-    stored_name = stored.name if stored else ""
+    (original,), image_lines = shipper_input.with_checked_images([original], dry_run=dry_run)
+    stored_name = earlier.shipper_name if earlier else ""
     plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl, find)
 
+    # Refuse now, and not after the tests, if a fix cannot be written or a version cannot run.
     patch = plan.patch(plan.candidates) if plan.candidates else None
-    rows = image_rows(images)
+    plan.test_of(first_versions(plan.candidates))
+
+    rows = image_rows(image_lines)
     if patch and plan.has_busy_test:
         scenario = f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s)"
         rows.append(PlanRow("Last test", f"{scenario}, with the original and the patch"))
-    plan.test_of(first_versions(plan.candidates))  # This refuses a version that cannot be tested.
-
     plan_screen = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
     if dry_run:
         plan_screen.print_dry_run(console, patch, plan.version_note(plan.candidates))
@@ -231,54 +218,18 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     return plan
 
 
-def _with_harm_scenarios(
-    chosen: ScenarioSelection, request: FixRequest, original: Deployment, fixes: Sequence[Fix]
-) -> ScenarioSelection:
-    """Return the chosen scenarios together with those in which a patch can do harm."""
-    added = find_scenarios(HARM_SCENARIOS)
-    accepted = list(chosen.accepted)
-    if "block-outputs" in request.choices():
-        accepted += find_scenarios(["dead-output"])
-
-    (compared,) = find_scenarios([COMPARED_SCENARIO])
-    has_retries = any(fix.name == "endless-retries" and fix.edits for fix in fixes)
-    needs_comparison = has_retries and compared not in chosen.scenarios
-    if needs_comparison and not compared.why_not_applicable(original):
-        added.append(compared)
-        accepted.append(compared)
-
-    # Unless the user has named the busy node, it is left to the last test.
-    scenarios = list(chosen.scenarios)
-    if BUSY_NODE not in chosen.named:
-        scenarios = [scenario for scenario in scenarios if scenario != BUSY_NODE]
-    scenarios += [scenario for scenario in added if scenario not in scenarios]
-    return replace(chosen, scenarios=scenarios, accepted=accepted)
+def _patchable_deployment(draft: Draft, request: FixRequest) -> Deployment:
+    deployment = adapt_draft(copy_draft(draft), request.source, writers=request.test.writers)
+    if deployment.program not in PATCHED_PROGRAMS:
+        cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
+        advice = "lab shipper test shows its losses, and prints advice for syslog-ng"
+        raise Refused(f"fix {draft.label}", cause, advice)
+    return deployment
 
 
-def _reuse_test(
-    folder: Path, request: FixRequest, original: Deployment
-) -> tuple[FixRequest, _StoredTest]:
-    """Read the test of `--from`. A request that selects no scenarios gets those of that test."""
-    _, test, card = judge_folder(folder)
-    names = [shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest]
-    if not names or card.reasons:
-        cause = "that test is incomplete" if names else "that test had other files or options"
-        raise Refused(f"reuse {folder}", cause, "give the same input as then, or leave --from out")
-
-    asked = request.test
-    has_selection = asked.scenarios or asked.quick or asked.thorough
-    if not has_selection:
-        built_in = {scenario.name for scenario in SCENARIOS if scenario != BUSY_NODE}
-        ran = dict.fromkeys(scenario.original for scenario in test.plan.scenarios if scenario.round)
-        scenarios = [name for name in ran if name in built_in]
-        accept = asked.accept or [name for name in test.plan.accepted if name in built_in]
-        request = replace(request, test=replace(asked, scenarios=scenarios, accept=accept))
-
-    verdicts = next(shipper.scenarios for shipper in card.shippers if shipper.name == names[0])
-    not_passed = [verdict for verdict in verdicts if verdict.outcome in ("failed", "unknown")]
-    failed = {verdict.copy_of or verdict.scenario for verdict in not_passed}
-    if not failed and not has_selection:
-        return request, _StoredTest(names[0], set())
-
-    passed = {verdict.copy_of or verdict.scenario for verdict in verdicts} - failed
-    return request, _StoredTest(names[0], {scenario.name for scenario in SCENARIOS} - passed)
+def _fixes_for(test: PlannedTest, fixes: Sequence[Fix], earlier: EarlierTest | None) -> list[Fix]:
+    """Return the fixes for the test's scenarios, except accepted ones and those passed earlier."""
+    scenarios = {scenario.original for scenario in chain(*test.rounds)} - set(test.accepted)
+    if earlier:
+        scenarios &= earlier.open_scenarios
+    return [fix for fix in fixes if scenarios.intersection(fix.scenarios)]

@@ -6,6 +6,7 @@ also shows the diff before any test has proven it, and fits on one screen unless
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 
 from lab.core import screen
 from lab.core.formatting import join_with_and, pluralize
@@ -17,11 +18,13 @@ from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Fix, untested_of
 from lab.shippers.fixes.patches.patch import Patch
 from lab.shippers.fixes.versions import describe_version
-from lab.shippers.planning.plan import PlannedTest, next_command
+from lab.shippers.planning.description import next_command, plan_lines
+from lab.shippers.planning.planned_test import PlannedTest
 from lab.shippers.planning.screen import wrapped_rows
+from lab.shippers.proof.comparison import DiffLine, diff_lines
 from lab.shippers.proof.request import FixRequest
-from lab.shippers.proof.terminal import diff_text
-from lab.shippers.scorecard.terminal import StyledLine, plain_text
+from lab.shippers.proof.terminal import coloured_diff_line
+from lab.shippers.scorecard.styles import StyledLine, styled_line
 
 # These limits are chosen so that the changed lines of a usual patch fit on the screen.
 PLAN_LINES_MIN = 7
@@ -32,12 +35,15 @@ _UNPROVEN = (
     "This patch is unproven. The tests keep only the fixes that prevent a loss and do no harm."
 )
 
-# Each fix is listed under one of these labels.
-_TO_TRY = "To try"
-_NOT_ALLOWED = "Not allowed"
-_TOO_OLD = "Too old"
-_BY_HAND = "By hand"
-_NO_SETTING = "No setting"
+
+class _Group(StrEnum):
+    """Says whether a fix is tried, or why not. The value is its label in the plan."""
+
+    TO_TRY = "To try"
+    NOT_ALLOWED = "Not allowed"
+    TOO_OLD = "Too old"
+    BY_HAND = "By hand"
+    NO_SETTING = "No setting"
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +68,7 @@ class PlanScreen:
         """Print the test and the fixes in at most `height` lines."""
         fix_lines = self._fix_lines(console)
         test_room = max(PLAN_LINES_MIN, height - len(fix_lines))
-        console.line(*self.test.lines(console, test_room, self.further), *fix_lines)
+        console.line(*plan_lines(self.test, console, test_room, self.further), *fix_lines)
 
     def print_dry_run(self, console: LabConsole, patch: Patch | None, version_note: str) -> None:
         """Print the diff with all fixes to try, its notes, the plan, and the next command."""
@@ -72,34 +78,38 @@ class PlanScreen:
             self.print_plan(console, screen.LINES - len(answer))
             return
 
+        heading = [styled_line("Unproven patch, with all fixes to try:", "bold")]
         notes = ["", *self._note_lines(console, [_UNPROVEN, version_note, *patch.notes]), ""]
         ending = next_command(self.test, console.columns)
-        room = screen.LINES - 1 - len(notes) - len(ending)
 
-        diff = list(diff_text(patch.shown_diff(self.test.deployments[0].secrets)))
-        if not console.verbose:
-            diff_room = max(DIFF_LINES_MIN, room - PLAN_LINES_MIN - len(self._fix_lines(console)))
-            if patch.is_kustomization:  # Its diff is mostly a copy of the config.
-                diff = self._setting_lines(patch, diff_room, console.columns)
-            else:
-                diff = _fitted_diff(diff, diff_room, console.columns)
+        # The diff and the plan share the rest of the screen.
+        room = screen.LINES - len(heading) - len(notes) - len(ending)
+        diff_room = max(DIFF_LINES_MIN, room - PLAN_LINES_MIN - len(self._fix_lines(console)))
+        diff = self._patch_lines(console, patch, diff_room)
 
-        console.styled_line([("Unproven patch, with all fixes to try:", "bold")])
-        for line in diff:
+        for line in heading + diff:
             console.styled_line(line)
         console.line(*notes)
         self.print_plan(console, room - len(diff))
         console.line(*ending)
 
-    def _setting_lines(self, patch: Patch, room: int, columns: int) -> list[StyledLine]:
-        shown = [self._redact(setting) for setting in patch.settings[: room - 1]]
-        lines = [[(screen.shorten(f"  {setting}", columns), "green")] for setting in shown]
+    def _patch_lines(self, console: LabConsole, patch: Patch, room: int) -> list[StyledLine]:
+        diff = diff_lines(patch.shown_diff(self.test.deployments[0].secrets))
+        if console.verbose:
+            return [coloured_diff_line(line) for line in diff]
+        if not patch.is_kustomization:
+            return _fitted_diff(diff, room, console.columns)
+
+        # A kustomization is mostly a copy of the config, so only its settings are listed.
+        texts = [f"  {self._redact(setting)}" for setting in patch.settings[: room - 1]]
+        lines = [styled_line(screen.shorten(text, console.columns), "green") for text in texts]
         total = pluralize(len(patch.settings), "setting")
-        return [*lines, [(f"… --verbose prints the whole diff, which changes {total}", "dim")]]
+        hint = f"… --verbose prints the whole diff, which changes {total}"
+        return [*lines, styled_line(hint, "dim")]
 
     def _note_lines(self, console: LabConsole, sentences: list[str]) -> list[str]:
         notes = [sentence for sentence in sentences if sentence]
-        untested = untested_of(self._fixes_under(_TO_TRY))
+        untested = untested_of(self._fixes_in(_Group.TO_TRY))
         if untested:
             notes.append("Untested edits, which are not in the patch:")
             notes += [f"  {edit}" for edit in untested]
@@ -110,17 +120,17 @@ class PlanScreen:
     def _why_no_patch(self) -> str:
         """Return the answer if no fix can be tried, with a sentence for each reason."""
         reasons = []
-        if too_old := self._fixes_under(_TOO_OLD):
+        if too_old := self._fixes_in(_Group.TOO_OLD):
             reasons.append(self._describe_old_image(too_old))
-        if refused := self._fixes_under(_NOT_ALLOWED):
+        if refused := self._fixes_in(_Group.NOT_ALLOWED):
             choices = dict.fromkeys(choice for fix in refused for choice in fix.choices)
             reasons.append(f"To try {_names(refused)}, add --allow {','.join(choices)}.")
-        if manual := self._fixes_under(_BY_HAND):
+        if manual := self._fixes_in(_Group.BY_HAND):
             reasons.append(f"You must make the change for {_names(manual)} by hand.")
 
         if not reasons:
             reasons.append("The config has all settings that the lab knows for these scenarios.")
-            if unfixable := self._fixes_under(_NO_SETTING):
+            if unfixable := self._fixes_in(_Group.NO_SETTING):
                 reasons.append(f"No setting prevents {_names(unfixable)}.")
         return " ".join(["There is no patch to try.", *reasons])
 
@@ -136,26 +146,26 @@ class PlanScreen:
     def _fix_lines(self, console: LabConsole) -> list[str]:
         """Return the fixes, grouped by whether they are tried."""
         rows = []
-        for label in (_TO_TRY, _NOT_ALLOWED, _TOO_OLD, _BY_HAND, _NO_SETTING):
-            fixes = self._fixes_under(label)
+        for group in _Group:
+            fixes = self._fixes_in(group)
             if console.verbose:
-                texts = [f"{_title(fix, label)}: {fix.cause} {fix.note}".rstrip() for fix in fixes]
-            elif label == _BY_HAND:
+                texts = [f"{_title(fix, group)}: {fix.cause} {fix.note}".rstrip() for fix in fixes]
+            elif group == _Group.BY_HAND:
                 texts = [f"{fix.name}: {fix.note}" for fix in fixes]
             else:
-                texts = [", ".join(_title(fix, label) for fix in fixes)]
-            rows += [PlanRow(label, self._redact(text)) for text in texts if text]
+                texts = [", ".join(_title(fix, group) for fix in fixes)]
+            rows += [PlanRow(group, self._redact(text)) for text in texts if text]
         return wrapped_rows(rows, console.columns)
 
-    def _fixes_under(self, label: str) -> list[Fix]:
-        return [fix for fix in self.fixes if self._label_of(fix) == label]
+    def _fixes_in(self, group: _Group) -> list[Fix]:
+        return [fix for fix in self.fixes if self._group_of(fix) == group]
 
-    def _label_of(self, fix: Fix) -> str:
+    def _group_of(self, fix: Fix) -> _Group:
         if fix.edits:
-            return _TO_TRY if self.request.allows(fix) else _NOT_ALLOWED
+            return _Group.TO_TRY if self.request.allows(fix) else _Group.NOT_ALLOWED
         if fix.is_manual:
-            return _BY_HAND
-        return _TOO_OLD if fix.version_min else _NO_SETTING
+            return _Group.BY_HAND
+        return _Group.TOO_OLD if fix.version_min else _Group.NO_SETTING
 
     def _redact(self, text: str) -> str:
         return self.test.deployments[0].redact(text)
@@ -165,26 +175,29 @@ def _names(fixes: Sequence[Fix]) -> str:
     return join_with_and([fix.name for fix in fixes])
 
 
-def _title(fix: Fix, label: str) -> str:
-    if label == _NOT_ALLOWED:
+def _title(fix: Fix, group: _Group) -> str:
+    if group == _Group.NOT_ALLOWED:
         return f"{fix.name} (--allow {','.join(fix.choices)})"
-    if label == _TOO_OLD:
+    if group == _Group.TOO_OLD:
         return f"{fix.name} (needs {fix.version_min})"
     return fix.name
 
 
-def _fitted_diff(diff: list[StyledLine], room: int, columns: int) -> list[StyledLine]:
+def _fitted_diff(diff: list[DiffLine], room: int, columns: int) -> list[StyledLine]:
     """Return at most `room` lines. A longer diff loses its context first, and then its end."""
-    if len(diff) > room:
-        changed = [line for line in diff if _is_change(plain_text(line))]
-        shown = changed[: room - 1]
-        hidden = len(changed) - len(shown)
-        left_out = pluralize(hidden, "more changed line") if hidden else "the context"
-        diff = [*shown, [(f"… --verbose prints the whole diff, with {left_out}", "dim")]]
+    if len(diff) <= room:
+        return [_shortened(line, columns) for line in diff]
 
-    # Each line of a diff has a single piece.
-    return [[(screen.shorten(text.expandtabs(), columns), style)] for ((text, style),) in diff]
+    # Of a file's header, the line with "+++" is enough to name it.
+    signed = [line for line in diff if line.text.startswith(("+", "-"))]
+    changed = [line for line in signed if not line.text.startswith("--- ")]
+    lines = [_shortened(line, columns) for line in changed[: room - 1]]
+
+    hidden_count = len(changed) - len(lines)
+    left_out = pluralize(hidden_count, "more changed line") if hidden_count else "the context"
+    hint = screen.shorten(f"… --verbose prints the whole diff, with {left_out}", columns)
+    return [*lines, styled_line(hint, "dim")]
 
 
-def _is_change(line: str) -> bool:
-    return line.startswith(("+", "-")) and not line.startswith("--- ")
+def _shortened(line: DiffLine, columns: int) -> StyledLine:
+    return coloured_diff_line(DiffLine(line.kind, screen.shorten(line.text.expandtabs(), columns)))

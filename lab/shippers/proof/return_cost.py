@@ -1,4 +1,4 @@
-"""Works out what it costs when the destination returns, and a patched shipper sends its backlog.
+"""Works out the cost of the CPU burst in which a patched shipper sends its backlog after an outage.
 
 Of all outages in a test, the one with the largest backlog is used. The highest speed at which its
 lines arrived says how long the shipper would need after an outage of an hour.
@@ -7,8 +7,10 @@ lines arrived says how long the shipper would need after an outage of an hour.
 from bisect import bisect_left
 from collections.abc import Sequence
 from dataclasses import dataclass
+from operator import attrgetter
+from typing import NamedTuple
 
-from lab.shippers.results import ShipperTest
+from lab.shippers.results import ShipperOutcome, ShipperTest
 
 OUTAGE_S = 3600.0
 LINE_BYTES = 280
@@ -18,8 +20,12 @@ BACKLOG_LINES_MIN = 20_000
 SPEED_WINDOW_S = 3.0
 """The speed is averaged over this time, which is also the window of the CPU burst."""
 
-_Arrivals = Sequence[tuple[float, int]]
-"""These are times in seconds, each with the lines that had arrived by then."""
+
+class _Progress(NamedTuple):
+    """Holds the number of lines that had arrived by a certain time."""
+
+    at_s: float
+    lines: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,40 +59,42 @@ class ReturnCost:
 
 def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost | None:
     """Return the cost for the two named shippers, or None if no outage has a burst for both."""
-    candidates = []
+    backlogs: dict[ReturnCost, int] = {}
     for scenario, result in test.results.items():
         marks = [mark for mark in test.marks if scenario in mark.scenarios]
-        returns_s = [mark.until_s for mark in marks if mark.until_s]
-        before = result.shippers.get(original)
-        after = result.shippers.get(patched)
-        if before is None or after is None or not returns_s:
+        outage_ends_s = [mark.until_s for mark in marks if mark.until_s]
+        original_cores = _burst_cores(result.shippers.get(original))
+        patched_cores = _burst_cores(result.shippers.get(patched))
+        if not outage_ends_s or original_cores is None or patched_cores is None:
             continue
-        if before.cost.burst_cores is None or after.cost.burst_cores is None:
-            continue
-        if any(side.count.still_arriving and not side.count.whole for side in (before, after)):
-            continue  # The burst had not begun.
 
         samples = test.lines.get(scenario, ())
-        arrivals = [(sample.at_s, sample.arrived.get(patched, 0)) for sample in samples]
-        last_in_outage = max(0, bisect_left(arrivals, (max(returns_s), 0)) - 1)
-        arrivals = arrivals[last_in_outage:]
+        progress = [_Progress(sample.at_s, sample.arrived.get(patched, 0)) for sample in samples]
+        last_in_outage = max(0, _first_index_from(progress, max(outage_ends_s)) - 1)
+        burst = progress[last_in_outage:]
 
-        backlog = arrivals[-1][1] - arrivals[0][1] if arrivals else 0
-        speed = _top_speed(arrivals) if backlog >= BACKLOG_LINES_MIN else None
-        cost = ReturnCost(scenario, before.cost.burst_cores, after.cost.burst_cores, speed)
-        candidates.append((backlog, cost))
+        backlog = burst[-1].lines - burst[0].lines if burst else 0
+        speed = _top_speed(burst) if backlog >= BACKLOG_LINES_MIN else None
+        backlogs[ReturnCost(scenario, original_cores, patched_cores, speed)] = backlog
+    return max(backlogs, key=lambda cost: backlogs[cost], default=None)
 
-    if not candidates:
+
+def _burst_cores(outcome: ShipperOutcome | None) -> float | None:
+    """Return a shipper's highest CPU use after an outage, or None if its burst had not begun."""
+    if outcome is None or (outcome.count.still_arriving and not outcome.count.whole):
         return None
-    _, cost = max(candidates, key=lambda candidate: candidate[0])
-    return cost
+    return outcome.cost.burst_cores
 
 
-def _top_speed(arrivals: _Arrivals) -> float | None:
+def _top_speed(progress: Sequence[_Progress]) -> float | None:
     speeds = []
-    for begin_s, lines_before in arrivals:
-        end = bisect_left(arrivals, (begin_s + SPEED_WINDOW_S, 0))
-        if end < len(arrivals):
-            end_s, lines_after = arrivals[end]
-            speeds.append((lines_after - lines_before) / (end_s - begin_s))
+    for begin in progress:
+        end_index = _first_index_from(progress, begin.at_s + SPEED_WINDOW_S)
+        if end_index < len(progress):
+            end = progress[end_index]
+            speeds.append((end.lines - begin.lines) / (end.at_s - begin.at_s))
     return max(speeds, default=None)
+
+
+def _first_index_from(progress: Sequence[_Progress], at_s: float) -> int:
+    return bisect_left(progress, at_s, key=attrgetter("at_s"))

@@ -15,7 +15,7 @@ from lab.shippers.proof.comparison import Comparison, read_comparison, read_resu
 from lab.shippers.proof.markdown import render_fix_markdown
 from lab.shippers.proof.page import render_fix_page
 from lab.shippers.proof.terminal import fix_lines
-from lab.shippers.scorecard.terminal import plain_text
+from lab.shippers.scorecard.styles import plain_text
 
 _CSS_CLASSES = {"fixed": "quiet", "no loss": "quiet", "no fix": "fired"}
 

@@ -1,7 +1,11 @@
 """Lays out the result of `lab shipper fix` for a terminal.
 
-The result fits on one screen, and `--verbose` prints the details above it. `room` is the number of
-lines that a part may use, and the *sides* are the verdicts on the original and the patched shipper.
+The result fits on one screen, and `--verbose` prints the details above it. The screen has the
+answer, a table of the original and the patched shipper (the two *sides*), the patch, and notes:
+
+    Scorecard         original         patched
+      rolling-update  212 lost (29 %)  no loss
+      Both pass 1: refused
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -9,9 +13,15 @@ from collections.abc import Iterable, Iterator, Sequence
 from lab.core import screen
 from lab.core.formatting import pluralize
 from lab.shippers.proof import wording
-from lab.shippers.proof.comparison import Comparison, diff_lines
-from lab.shippers.scorecard.judge import OUTCOMES_WORST_FIRST, ScenarioVerdict, ShipperVerdict
-from lab.shippers.scorecard.terminal import STYLES, StyledLine, cost_lines
+from lab.shippers.proof.comparison import Comparison, DiffLine, diff_lines
+from lab.shippers.scorecard.styles import BLANK_LINE, STYLES, StyledLine, StyledText, styled_line
+from lab.shippers.scorecard.terminal import cost_lines
+from lab.shippers.scorecard.verdicts import (
+    OUTCOMES_WORST_FIRST,
+    ScenarioRow,
+    ShipperVerdict,
+    rows_by_scenario,
+)
 from lab.shippers.scorecard.wording import short_result
 
 # These limits are chosen so that the scorecard of the default scenarios fits, with a part of the
@@ -24,15 +34,15 @@ NOTE_LINES_MIN = 4
 
 PATH_LINES = 2
 """These lines stay free for the paths of the report and the summary, which are printed last."""
+_LINES_AROUND_ROWS = 4
+"""The table has a blank line and a head above its rows, and up to two remarks below them."""
+_CELL_GAP = "  "
 _DIFF_STYLES = {"file": "bold", "hunk": "cyan", "added": "green", "removed": "red", "context": ""}
 
-_Row = tuple[ScenarioVerdict, ...]
-"""A row has the verdicts of the original and of the patched version in one scenario."""
 
-
-def diff_text(diff: str) -> Iterator[StyledLine]:
-    """Yield the lines of a diff in their colours."""
-    return ([(line, _DIFF_STYLES[kind])] for kind, line in diff_lines(diff))
+def coloured_diff_line(line: DiffLine) -> StyledLine:
+    """Return a line of a diff in the colour of its kind."""
+    return styled_line(line.text, _DIFF_STYLES[line.kind])
 
 
 def fix_lines(
@@ -46,23 +56,28 @@ def fix_lines(
 def _detail_lines(comparison: Comparison, columns: int) -> Iterator[StyledLine]:
     """Yield the whole diff, each fix with its evidence, the costs, all scenarios, and all notes."""
     if comparison.has_patch:
-        yield from ([], [("The patch", "bold")], *diff_text(comparison.result.diff))
+        yield from _heading("The patch")
+        yield from map(coloured_diff_line, diff_lines(comparison.result.diff))
 
     for heading, entries in wording.sections(comparison).items():
-        yield from ([], [(heading, "bold")])
+        yield from _heading(heading)
         for entry in entries:
-            yield [(f"  {entry.title}", "bold")]
+            yield styled_line(f"  {entry.title}", "bold")
             indented = [f"    {sentence}" for sentence in entry.sentences]
-            yield from _unstyled(_wrapped(indented, columns))
+            yield from map(styled_line, _wrapped(indented, columns))
 
-    for side in comparison.sides:
+    sides = comparison.sides
+    for side in sides:
         if side.cost:
-            yield from ([], *cost_lines(side, f"Cost of the {side.name} deployment on one node"))
-    if comparison.sides:
-        yield from ([], *_table(comparison.sides, _rows(comparison.sides), columns))
+            yield BLANK_LINE
+            yield from cost_lines(side, heading=f"Cost of the {side.name} deployment on one node")
+    if sides:
+        yield BLANK_LINE
+        yield from _table(sides, rows_by_scenario(sides), columns)
 
+    yield BLANK_LINE
     sentences = [wording.summarize(comparison), *wording.patch_sentences(comparison)]
-    yield from ([], *_unstyled(_wrapped(sentences, columns)))
+    yield from map(styled_line, _wrapped(sentences, columns))
 
 
 def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
@@ -86,17 +101,18 @@ def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
         notes_room = max(1, room - len(table) - len(patch) - 1)
         notes = ["", *screen.first_lines(notes, notes_room)]
 
-    return [*answer, *table, *patch, *_unstyled(notes), *ending]
+    return [*answer, *table, *patch, *map(styled_line, notes), *ending]
 
 
 def _answer_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     outcome = comparison.result.outcome
     title = f"{wording.OUTCOME_TITLES[outcome]}:"
-    lines = screen.wrap(f"{title} {wording.summarize(comparison)}", 2, columns)
-    first, *rest = screen.first_lines(lines, ANSWER_LINES_MAX)
+    lines = screen.wrap(f"{title} {wording.summarize(comparison)}", columns=columns)
+    first, *others = screen.first_lines(lines, ANSWER_LINES_MAX)
 
-    style = STYLES[wording.TONES[outcome]]
-    return [[], [(title, style), (first.removeprefix(title), "")], *_unstyled(rest)]
+    coloured_title = StyledText(title, STYLES[wording.TONES[outcome]])
+    after_title = StyledText(first.removeprefix(title))
+    return [BLANK_LINE, [coloured_title, after_title], *map(styled_line, others)]
 
 
 def _short_table(sides: Sequence[ShipperVerdict], room: int, columns: int) -> list[StyledLine]:
@@ -106,91 +122,96 @@ def _short_table(sides: Sequence[ShipperVerdict], room: int, columns: int) -> li
 
     notable = []
     passed = []
-    for row in _rows(sides):
-        outcomes = {verdict.outcome for verdict in row}
+    for row in rows_by_scenario(sides):
+        outcomes = {verdict.outcome for verdict in row.verdicts}
         if outcomes == {"passed"}:
-            passed.append(row[0].scenario)
+            passed.append(row.scenario)
         elif outcomes != {"skipped"}:
             notable.append(row)
 
-    # Four lines go to the empty line, the head, and the two remarks below the rows.
-    worst_first = sorted(notable, key=lambda row: OUTCOMES_WORST_FIRST.index(row[-1].outcome))
-    shown = worst_first[: max(0, room - 4)]
-    lines: list[StyledLine] = [[]]
-    if shown:
-        lines += _table(sides, [row for row in notable if row in shown], columns)
-    if len(shown) < len(notable):
-        lines.append([(f"  … {len(notable) - len(shown)} more; --verbose prints them", "dim")])
+    worst = sorted(notable, key=_rank_of_last_side)[: room - _LINES_AROUND_ROWS]
+    lines = [BLANK_LINE]
+    if worst:
+        lines += _table(sides, [row for row in notable if row in worst], columns)
+    if left_out := len(notable) - len(worst):
+        lines.append(styled_line(f"  … {left_out} more; --verbose prints them", "dim"))
 
     if passed:
         subject = "Both pass" if len(sides) > 1 else "It passes"
         names = ", ".join(reversed(passed))  # The scenarios that look for harm come last in a test.
         text = screen.shorten(f"  {subject} {len(passed)}: {names}", columns)
-        lines.append([(text, STYLES["passed"])])
+        lines.append(styled_line(text, STYLES["passed"]))
     return lines
 
 
-def _rows(sides: Sequence[ShipperVerdict]) -> list[_Row]:
-    return list(zip(*(side.scenarios for side in sides), strict=True))
+def _rank_of_last_side(row: ScenarioRow) -> int:
+    return OUTCOMES_WORST_FIRST.index(row.verdicts[-1].outcome)
 
 
 def _table(
-    sides: Sequence[ShipperVerdict], rows: Sequence[_Row], columns: int
+    sides: Sequence[ShipperVerdict], rows: Sequence[ScenarioRow], columns: int
 ) -> Iterator[StyledLine]:
-    """Yield the head and a line for each row. A cell that is too wide is shortened."""
-    table = [[("Scorecard", "bold"), *((side.name, "bold") for side in sides)]]
-    for row in rows:
-        results = [(short_result(verdict), STYLES[verdict.outcome]) for verdict in row]
-        table.append([(f"  {row[0].scenario}", ""), *results])
+    """Yield the head and a line for each row. The widest column is narrowed until they fit."""
+    titles = ["Scorecard", *(side.name for side in sides)]
+    table = [[StyledText(title, "bold") for title in titles]]
+    for scenario, verdicts in rows:
+        cells = [StyledText(short_result(verdict), STYLES[verdict.outcome]) for verdict in verdicts]
+        table.append([StyledText(f"  {scenario}"), *cells])
 
-    widths = [_width(column) for column in zip(*table, strict=True)]
-    while sum(widths) + 2 * len(sides) > columns:  # Two spaces separate the columns.
+    widths = [_longest_length(column) for column in zip(*table, strict=True)]
+    while sum(widths) + len(_CELL_GAP) * len(sides) > columns:
         widths[widths.index(max(widths))] -= 1
 
-    for cells in table:
+    for *cells, last in table:
         line = []
-        for (text, style), width in zip(cells, widths, strict=True):
-            line.append((screen.shorten(text, width).ljust(width + 2), style))
-        last_text, last_style = line.pop()
-        yield [*line, (last_text.rstrip(), last_style)]
+        for cell, width in zip(cells, widths, strict=False):
+            padded = screen.shorten(cell.text, width).ljust(width + len(_CELL_GAP))
+            line.append(StyledText(padded, cell.style))
+        yield [*line, StyledText(screen.shorten(last.text, widths[-1]), last.style)]
 
 
-def _width(cells: Iterable[tuple[str, str]]) -> int:
-    return max(len(text) for text, _ in cells)
+def _longest_length(cells: Iterable[StyledText]) -> int:
+    return max(len(cell.text) for cell in cells)
 
 
 def _patch_start(comparison: Comparison, room: int, columns: int) -> list[StyledLine]:
     """Return the size of the patch, and its first changed lines or settings."""
-    if not comparison.has_patch or room < 2:
+    if not comparison.has_patch:
         return []
 
-    settings = comparison.hidden_settings
-    changed = [("added", line) for line in settings] or list(comparison.changed_lines)
-    size = pluralize(len(changed), "setting" if settings else "line")
-    heading = f"The patch changes {size}"
-    names = ", ".join(fix.name for fix in comparison.result.fixes if fix.state == "offered")
-    if names:
-        heading += f" for {names}"
+    if comparison.diff_hides_settings:
+        changes = [DiffLine("added", setting) for setting in comparison.result.settings]
+        title = f"The patch changes {pluralize(len(changes), 'setting')}"
+    else:
+        changes = comparison.changed_lines
+        title = f"The patch changes {pluralize(len(changes), 'line')}"
+    offered = [fix.name for fix in comparison.result.fixes if fix.state == "offered"]
+    if offered:
+        title += f" for {', '.join(offered)}"
 
-    lines: list[StyledLine] = [[], [(screen.shorten(heading, columns), "bold")]]
-    shown = changed[: min(DIFF_LINES_MAX, room - 2)]
-    for kind, line in shown:
-        lines.append([(screen.shorten(f"  {line.expandtabs()}", columns), _DIFF_STYLES[kind])])
-    if 1 < len(shown) < len(changed):
-        lines[-1] = [("  …", "dim")]
+    lines = _heading(screen.shorten(title, columns))
+    if room < len(lines):
+        return []
+
+    first_changes = changes[: min(DIFF_LINES_MAX, room - len(lines))]
+    for change in first_changes:
+        text = screen.shorten(f"  {change.text.expandtabs()}", columns)
+        lines.append(styled_line(text, _DIFF_STYLES[change.kind]))
+    if 1 < len(first_changes) < len(changes):
+        lines[-1] = styled_line("  …", "dim")
     return lines
 
 
 def _next_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     lines = []
     for command in wording.next_commands(comparison):
-        lines += [[(line, "cyan")] for line in screen.wrap_command(command, "  ", columns)]
-    return [[], [("Next:", "bold")], *lines] if lines else [[]]
+        lines += [styled_line(line, "cyan") for line in screen.wrap_command(command, "  ", columns)]
+    return _heading("Next:") + lines if lines else [BLANK_LINE]
+
+
+def _heading(title: str) -> list[StyledLine]:
+    return [BLANK_LINE, styled_line(title, "bold")]
 
 
 def _wrapped(sentences: Iterable[str], columns: int) -> list[str]:
-    return [line for sentence in sentences for line in screen.wrap(sentence, 2, columns)]
-
-
-def _unstyled(lines: Iterable[str]) -> list[StyledLine]:
-    return [[(line, "")] for line in lines]
+    return [line for sentence in sentences for line in screen.wrap(sentence, columns=columns)]

@@ -1,4 +1,7 @@
-"""Says which values a chart's patch is for, and how to get a patch for the others."""
+"""Says which Helm values a chart's patch is for, and how to get a patch for the others.
+
+A chart may have a values file for each environment, and a patch is tested with only one of them.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -32,6 +35,7 @@ def values_notes(request: FixRequest, draft: Draft, patch: Patch) -> list[str]:
     if not is_plain or (chart and _edits_chart(patch, chart)):
         return notes
 
+    # The suggested command has the other file in place of the last one that the user gave.
     for name in map(shown_path, untested_values_files(source, chart)):
         other_source = source.model_copy(update={"values": [*source.values[:-1], name]})
         other_test = replace(request.test, inputs=[other_source])

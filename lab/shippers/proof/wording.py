@@ -1,20 +1,22 @@
 """Builds the sentences on `lab shipper fix` that the terminal, the summary and the page share.
 
-A *fix* is a set of config edits, and the *patch* has the fixes that tests have proven. In the
-sentences, code stands between backticks.
+A *fix* is a set of config edits, and the *patch* has the fixes that tests have proven. The two
+*sides* are the verdicts on the original and the patched log shipper. A fix with a drawback needs
+the user's *consent* through `--allow`. In the sentences, code stands between backticks.
 """
 
 import shlex
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from lab.core.formatting import NBSP, join_with_and, number, pluralize
+from lab.core.formatting import join_with_and, pluralize
 from lab.shippers.fixes.edits import describe_choices
 from lab.shippers.fixes.results import PATCH_FILE, FixOutcome, Pair, TriedFix
 from lab.shippers.proof.comparison import Comparison
-from lab.shippers.proof.return_cost import ReturnCost, measure_return
-from lab.shippers.scorecard.judge import Outcome, ScenarioVerdict, ShipperVerdict
-from lab.shippers.scorecard.wording import describe_loss, describe_shipper, shell_path, short_result
+from lab.shippers.proof.outage_wording import outage_sentences
+from lab.shippers.scorecard.next_steps import shell_path
+from lab.shippers.scorecard.verdicts import Outcome, ScenarioVerdict, ShipperVerdict
+from lab.shippers.scorecard.wording import describe_loss, describe_shipper, short_result
 
 INPUT_FOLDER = "input"
 OUTCOME_TITLES: dict[FixOutcome, str] = {
@@ -43,28 +45,33 @@ class Entry(NamedTuple):
 
 def summarize(comparison: Comparison) -> str:
     """Return the outcome in one sentence, followed by the reason why there is no patch."""
+    return f"{_describe_outcome(comparison)} {comparison.result.reason}".rstrip()
+
+
+def _describe_outcome(comparison: Comparison) -> str:
     result = comparison.result
     name = result.name
-    sides = [describe_shipper(side) for side in comparison.sides]
+    descriptions = [describe_shipper(side) for side in comparison.sides]
 
-    if comparison.has_patch and len(sides) == 2:
-        sentence = f"With the patch, {name} {sides[1]}; without it, it {sides[0]}."
-    elif result.worse:
+    if result.worse:
         worse = join_with_and(result.worse)
-        sentence = f"The lab offers no patch for {name}, because it made {worse} worse."
-    elif sides and result.outcome == "no loss":
-        sentence = f"{name} {sides[0]}, so it needs no patch."
-    elif sides:
-        sentence = f"{name} {sides[0]}, and the lab offers no patch."
-    elif comparison.has_patch:
-        sentence = f"The lab offers a patch for {name}."
-    else:
-        sentence = f"The lab offers no patch for {name}."
-    return f"{sentence} {result.reason}".rstrip()
+        return f"The lab offers no patch for {name}, because it made {worse} worse."
+
+    match descriptions:
+        case [original, patched] if comparison.has_patch:
+            return f"With the patch, {name} {patched}; without it, it {original}."
+        case [original, *_] if result.outcome == "no loss":
+            return f"{name} {original}, so it needs no patch."
+        case [original, *_]:
+            return f"{name} {original}, and the lab offers no patch."
+        case _ if comparison.has_patch:
+            return f"The lab offers a patch for {name}."
+        case _:
+            return f"The lab offers no patch for {name}."
 
 
 def next_commands(comparison: Comparison) -> list[str]:
-    """Return the commands that apply the patch, test it in the cascade, and allow more fixes."""
+    """Return the commands that apply the patch, test it on a cluster, and allow more fixes."""
     result = comparison.result
     commands = []
     if comparison.has_patch and not result.written:
@@ -100,16 +107,7 @@ def patch_sentences(comparison: Comparison) -> Iterator[str]:
     if result.version_note:
         yield result.version_note
     yield from result.notes
-
-    if result.outage_s is not None:
-        outage = _rough_duration(result.outage_s)
-        yield f"It keeps the lines of an outage of about {outage}. Then {result.outage_limit}."
-    elif result.buffer_bytes > 0 and result.rate_bytes_per_s > 0:
-        size = number(result.buffer_bytes, "B")
-        outage = _rough_duration(result.buffer_bytes / result.rate_bytes_per_s)
-        rate = f"at {number(result.rate_bytes_per_s, 'B/s')} on one node"
-        yield f"Its buffer of {size} is full after an outage of about {outage}, {rate}."
-    yield from _burst_sentences(comparison)
+    yield from outage_sentences(comparison)
 
     if result.untested:
         edits = pluralize(len(result.untested), "untested edit")
@@ -132,9 +130,8 @@ def _in_state(state: str, fixes: Sequence[TriedFix]) -> list[TriedFix]:
 
 def _fixes_needing_consent(comparison: Comparison) -> list[TriedFix]:
     """Return the fixes that the user has not allowed, for scenarios that still fail."""
-    verdicts = comparison.kept.scenarios if comparison.kept else []
-    failures = [verdict for verdict in verdicts if verdict.outcome == "failed"]
-    failed = {verdict.copy_of or verdict.scenario for verdict in failures}
+    verdicts = comparison.remaining_verdicts
+    failed = {verdict.original for verdict in verdicts if verdict.outcome == "failed"}
     not_allowed = _in_state("not allowed", comparison.result.fixes)
     return [fix for fix in not_allowed if failed & set(fix.scenarios)]
 
@@ -142,72 +139,6 @@ def _fixes_needing_consent(comparison: Comparison) -> list[TriedFix]:
 def _describe_consent(fix: TriedFix) -> str:
     options = " ".join(f"--allow {choice}" for choice in fix.choices)
     return f"The fix {fix.name} needs `{options}`."
-
-
-def _burst_sentences(comparison: Comparison) -> Iterator[str]:
-    """Yield what the patched shipper costs when the destination returns after an outage."""
-    result = comparison.result
-    test = comparison.test
-    cost = measure_return(test, result.original, result.patched) if test else None
-    if cost:
-        length = _describe_burst_length(cost, result.rate_bytes_per_s)
-        yield f"When the destination returned in {_describe_burst(cost)} {length}"
-    else:
-        yield "The CPU burst at the destination's return was not measured."
-
-    # In the deciding test, many versions share one server, which limits each burst.
-    if comparison.busy_test:
-        busy_cost = measure_return(comparison.busy_test, result.original, result.patched)
-        if busy_cost:
-            yield f"In {_describe_burst(busy_cost)}"
-
-    if not result.edge_command:
-        return
-    if result.has_cpu_limit is None:
-        risk = "A config file sets no CPU limit, so the burst can starve its node."
-    else:
-        risk = "The container has no CPU limit, so the burst can starve its node."
-    if test and test.plan.shippers[0].topics:
-        yield f"{risk} `lab edge` tests that."
-    else:
-        yield (
-            f"{risk} `lab edge` tests that only with Kafka, "
-            "so its command below runs a hardened stock config."
-        )
-
-
-def _describe_burst(cost: ReturnCost) -> str:
-    patched = f"{number(cost.patched_cores, 'cores')} with the patch"
-    original = f"{number(cost.original_cores)} without it"
-    return f"scenario `{cost.scenario}`, the CPU burst was {patched}, and {original}."
-
-
-def _describe_burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
-    if cost.lines_per_s is None:
-        return "To estimate its length, the lab needs the scenario `backlog`."
-
-    outage = f"After an hour's outage at {number(rate_bytes_per_s, 'B/s')}"
-    rounded_per_s = float(f"{cost.lines_per_s:.2g}")
-    speed = f"at the {rounded_per_s:,.0f} lines a second measured here"
-
-    burst_s = cost.burst_s(rate_bytes_per_s)
-    if burst_s is None:
-        return f"{outage}, it would never catch up {speed}."
-    return f"{outage}, it would last about {_rough_duration(burst_s)}, {speed}."
-
-
-def _rough_duration(time_s: float) -> str:
-    """Return a rough duration, such as `90 s`, `2.5 minutes` or `12 hours`."""
-    if time_s >= 7200:
-        count = time_s / 3600
-        unit = "hours"
-    elif time_s >= 120:
-        count = time_s / 60
-        unit = "minutes"
-    else:
-        count = time_s
-        unit = "s"
-    return f"{count:,.0f}{NBSP}{unit}" if count >= 10 else f"{count:.2g}{NBSP}{unit}"
 
 
 def sections(comparison: Comparison) -> dict[str, list[Entry]]:
@@ -239,31 +170,27 @@ def sections(comparison: Comparison) -> dict[str, list[Entry]]:
     return {heading: entries for heading, entries in by_heading.items() if entries}
 
 
-def _verdicts_of(scenario: str, verdicts: Sequence[ScenarioVerdict]) -> list[ScenarioVerdict]:
-    """Return the verdict in a scenario, or the verdicts of its copies on all nodes."""
-    return [verdict for verdict in verdicts if scenario in (verdict.scenario, verdict.copy_of)]
-
-
 def _worse_entry(scenario: str, sides: Sequence[ShipperVerdict]) -> Entry:
+    """Return a sentence such as `Original: no loss.` for each side, and what harm the patch did."""
     sentences = []
     for side in sides:
-        results = "; ".join(map(short_result, _verdicts_of(scenario, side.scenarios)))
-        if results:
+        verdicts = [verdict for verdict in side.scenarios if verdict.is_of(scenario)]
+        if verdicts:
+            results = "; ".join(map(short_result, verdicts))
             sentences.append(f"{side.name.capitalize()}: {results}.")
-
-    for patched in sides[1:]:
-        verdicts = _verdicts_of(scenario, patched.scenarios)
-        sentences += [verdict.evidence for verdict in verdicts if verdict.harm or verdict.repeats]
+        if side.name == "patched":
+            sentences += [verdict.evidence for verdict in verdicts if verdict.shows_harm]
     return Entry(scenario, sentences)
 
 
 def _remaining_losses(comparison: Comparison) -> Iterator[Entry]:
-    if comparison.kept is None:
-        return
+    """Yield an entry for each scenario with a loss. Of copies on all nodes, the worst is shown."""
+    copies_by_scenario: dict[str, list[ScenarioVerdict]] = {}
+    for verdict in comparison.remaining_verdicts:
+        if verdict.is_loss or verdict.harm:
+            copies_by_scenario.setdefault(verdict.original, []).append(verdict)
 
-    losses = [verdict for verdict in comparison.kept.scenarios if verdict.is_loss or verdict.harm]
-    for scenario in dict.fromkeys(verdict.copy_of or verdict.scenario for verdict in losses):
-        copies = _verdicts_of(scenario, losses)
+    for scenario, copies in copies_by_scenario.items():
         worst = max(copies, key=lambda verdict: verdict.count.missing if verdict.count else 0)
         title = f"{scenario}: {short_result(worst)}"
         if extent := describe_loss(worst):
@@ -305,7 +232,8 @@ def _describe_harm(fix: TriedFix) -> str:
 
 
 def _describe_pair(pair: Pair) -> str:
-    place = f"`{pair.scenario}` ({pair.test})" if pair.test else f"`{pair.scenario}`"
+    """Return the evidence for a fix: the counts of two deployments that differ only in it."""
+    scenario = f"`{pair.scenario}` ({pair.test})" if pair.test else f"`{pair.scenario}`"
     with_fix = pluralize(pair.missing_with, "missing line")
     counts = f"{with_fix} with this fix, and {pair.missing_without:,} without it"
     if pair.stuck_without:
@@ -313,7 +241,7 @@ def _describe_pair(pair: Pair) -> str:
     if pair.harm_without:
         counts += f", where it also found {pair.harm_without}"
 
-    sentence = f"In scenario {place}, the lab counted {counts}."
+    sentence = f"In scenario {scenario}, the lab counted {counts}."
     if pair.saturated:
         return f"{sentence} Both ran on a machine that had no CPU to spare for a while."
     return sentence

@@ -4,8 +4,10 @@ The cost is memory, disk and CPU. The whole machine is watched too, because a *s
 slow a shipper down until it loses lines.
 """
 
+from collections import deque
 from dataclasses import dataclass, field
 from itertools import pairwise
+from typing import NamedTuple
 
 from lab.core.nodes import MachineCpu
 from lab.shippers.results import Cost
@@ -21,16 +23,20 @@ SPARE_SHARE_MIN = 0.05
 SATURATED_S_MIN = 30.0
 """A shorter saturation is not reported: starting pods or sending a backlog causes it anywhere."""
 SATURATED_SHARE_MAX = 0.1
-"""A machine had CPU to spare in a period if it was saturated for at most this share of it. Restarts
-on other nodes take about that."""
+"""A period still had CPU to spare if at most this share of it was saturated. Restarts of pods on
+other nodes alone cause about that much."""
 
 
-@dataclass(frozen=True, slots=True)
-class _CpuReading:
+class _CpuReading(NamedTuple):
     """Holds the CPU time that a shipper's containers have used since the first reading."""
 
     at_s: float
     used_s: float
+
+
+class _MachineReading(NamedTuple):
+    at_s: float
+    cpu: MachineCpu
 
 
 @dataclass(slots=True)
@@ -77,12 +83,11 @@ class CostMeter:
         readings = [reading for reading in self._cpu_readings if reading.at_s >= since_s]
 
         window_cores = []
-        end = 0
-        for begin in readings:
-            while end < len(readings) and readings[end].at_s - begin.at_s < BURST_WINDOW_S:
-                end += 1
-            if end < len(readings):
-                window_cores.append(_cores_between(begin, readings[end]))
+        waiting: deque[_CpuReading] = deque()  # These readings begin windows that are not yet full.
+        for end in readings:
+            while waiting and end.at_s - waiting[0].at_s >= BURST_WINDOW_S:
+                window_cores.append(_cores_between(waiting.popleft(), end))
+            waiting.append(end)
         return max(window_cores, default=None)
 
 
@@ -94,12 +99,12 @@ def _cores_between(begin: _CpuReading, end: _CpuReading) -> float:
 class IdleCpu:
     """Keeps a reading of the machine's CPU counters for each window."""
 
-    _readings: list[tuple[float, MachineCpu]] = field(default_factory=list)
+    _readings: list[_MachineReading] = field(default_factory=list)
 
     def add(self, at_s: float, cpu: MachineCpu) -> None:
         """Keep this reading if a window has passed."""
-        if not self._readings or at_s - self._readings[-1][0] >= WINDOW_S:
-            self._readings.append((at_s, cpu))
+        if not self._readings or at_s - self._readings[-1].at_s >= WINDOW_S:
+            self._readings.append(_MachineReading(at_s, cpu))
 
     def describe_saturation(self, begin_s: float, end_s: float) -> str:
         """Return a sentence if the machine was saturated for long in this period, or else ""."""
@@ -117,9 +122,9 @@ class IdleCpu:
         return saturated_s <= SATURATED_SHARE_MAX * (end_s - begin_s)
 
     def _saturated_s(self, begin_s: float, end_s: float) -> float:
-        readings = [(at_s, cpu) for at_s, cpu in self._readings if begin_s <= at_s <= end_s]
+        readings = [reading for reading in self._readings if begin_s <= reading.at_s <= end_s]
         return sum(
-            until_s - from_s
-            for (from_s, before), (until_s, after) in pairwise(readings)
-            if after.spare_share_since(before) < SPARE_SHARE_MIN
+            after.at_s - before.at_s
+            for before, after in pairwise(readings)
+            if after.cpu.spare_share_since(before.cpu) < SPARE_SHARE_MIN
         )

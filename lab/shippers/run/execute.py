@@ -17,7 +17,8 @@ from lab.runner.life_cycle import LifeCycle, RunOutcome
 from lab.runner.watchdog_client import Watchdog
 from lab.shippers.results import PLAN_EVENT, STAGE_EVENT, Plan
 from lab.shippers.run.faults import ShipperFaults
-from lab.shippers.run.rounds import Rounds, explore
+from lab.shippers.run.rounds import Rounds
+from lab.shippers.run.ticker import Ticker
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.search import Search
 from lab.shippers.testbed import Testbed
@@ -95,14 +96,13 @@ def execute_shipper_test(
             watchdog.start()
 
             faults = ShipperFaults(injector, recorder, cluster.clock)
-            check_abort = life_cycle.check_for_abort
-            wait_s = request.wait_s
-            rounds = Rounds(cluster, testbed, progress, recorder, faults, check_abort, wait_s)
+            ticker = Ticker(cluster, testbed, recorder, life_cycle.check_for_abort)
+            rounds = Rounds(ticker, faults, progress, request.wait_s)
             recorder.record(STAGE_EVENT, title="Installing the shippers")
             lab.install(lambda: rounds.create_writers(request.rounds))
 
             rounds.run()
             if request.search:
-                explore(rounds, request.search, request.search_s)
+                rounds.explore(request.search, request.search_s)
 
         return life_cycle.run_and_heal(run_test, injector.heal_all, lambda _: lab.uninstall())

@@ -29,7 +29,7 @@ from lab.runner import cpu_limits
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
-from lab.shippers.planning.plan import PlannedTest
+from lab.shippers.planning.planned_test import PlannedTest
 from lab.shippers.run.execute import FOLDER_NAME, ShipperTestRequest, execute_shipper_test
 from lab.shippers.scorecard.page import render_live_scorecard
 from lab.shippers.scorecard.stored import judge_folder

@@ -1,12 +1,11 @@
-"""Counts the lines of one scenario and one output of a shipper, and tells lost ones from late ones.
+"""Counts the lines that one output of a log shipper delivers, and tells lost lines from late ones.
 
 Besides its counted lines, the scenario's first pod keeps writing *heartbeats*. Once a heartbeat
-arrives that was written after all counted lines, the shipper has *caught up*, and has passed any
-line that is still missing. If nothing at all arrives for long, the shipper is *stuck*. A *baseline*
-is what a config's sampler drops without any fault, and *tallies* count the written lines by pod.
+arrives that was written after all counted lines, the shipper has *caught up*: it has skipped any
+line that is still missing. If nothing at all arrives for long, the shipper is *stuck*.
+A pod's counted lines form one *stream*, and its heartbeats another.
 """
 
-import re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
@@ -15,6 +14,7 @@ from lab.logs.deployment import RateLimit
 from lab.logs.destinations.servers import LINE_BYTES_MAX
 from lab.logs.filtering import Baseline, rate_limited, sampler_baseline
 from lab.shippers.results import Count
+from lab.shippers.run.pod_lines import PodLines
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
@@ -38,13 +38,16 @@ class _WritingPeriod:
 
 
 @dataclass(slots=True)
-class _SortedLines:
-    """Counts the written lines by fate. `absent` ones did not arrive; the rest is as in `Count`."""
+class _Total:
+    """Follows a number that grows, and remembers when it last did."""
 
-    whole: int = 0
-    cut: int = 0
-    absent: int = 0
-    excused: int = 0
+    value: int = 0
+    grew_s: float = 0.0
+
+    def update(self, value: int, now_s: float) -> None:
+        if value > self.value:
+            self.grew_s = now_s
+        self.value = value
 
 
 @dataclass(slots=True)
@@ -74,20 +77,19 @@ class ScenarioCount:
     line_bytes_max: int = LINE_BYTES_MAX
     rejected: Collection[int] = ()
 
-    # What the pods have written.
+    # What the pods have written. `_heartbeat_at_end` is the number of the last heartbeat that was
+    # written before the counted lines or the scenario ended.
     _written: dict[str, int] = field(default_factory=dict)
     _writing_periods: list[_WritingPeriod] = field(default_factory=list)
-    _heartbeat_to_pass: int = 0
+    _heartbeat_at_end: int = 0
     _updated_s: float | None = None
 
-    # What has arrived, and when the last of its kind did.
-    _arrived_lines: int = 0
-    _arrived_heartbeats: int = 0
-    _duplicates: int = 0
-    _line_arrived_s: float = 0.0
-    _anything_arrived_s: float = 0.0
-    _duplicate_arrived_s: float = -REPEATING_S
+    # What has arrived.
+    _lines: _Total = field(default_factory=_Total)
+    _heartbeats: _Total = field(default_factory=_Total)
+    _duplicates: _Total = field(default_factory=_Total)
 
+    _wait_began_s: float = 0.0
     _retry_pause_s: float = 0.0
 
     @property
@@ -102,18 +104,20 @@ class ScenarioCount:
     @property
     def has_caught_up(self) -> bool:
         """Return whether a heartbeat has arrived that was written after all counted lines."""
-        return self.arrivals.highest_number(self._heartbeat_stream) > self._heartbeat_to_pass
+        return self.arrivals.highest_number(self._heartbeat_stream) > self._heartbeat_at_end
 
     def since_last_line_s(self, now_s: float) -> float:
-        return now_s - self._line_arrived_s
+        return now_s - self._lines.grew_s
 
     def is_repeating(self, now_s: float) -> bool:
-        return now_s - self._duplicate_arrived_s < REPEATING_S
+        return self._duplicates.value > 0 and now_s - self._duplicates.grew_s < REPEATING_S
 
     def update(self, tallies: Mapping[str, int], now_s: float) -> None:
-        """Note what has been written and what has arrived by now."""
+        """Note what has arrived by now. `tallies` has the number of written lines, by stream."""
         self._update_written(tallies, now_s)
-        self._update_arrived(now_s)
+        self._lines.update(self.arrived, now_s)
+        self._heartbeats.update(self.arrivals.distinct[self._heartbeat_stream], now_s)
+        self._duplicates.update(self._count_duplicates(), now_s)
 
     def begin_wait(self, tallies: Mapping[str, int], now_s: float, retry_pause_s: float) -> None:
         """Note that the scenario and its fault are over.
@@ -121,8 +125,8 @@ class ScenarioCount:
         Silence counts from now, and only a later heartbeat shows a recovery.
         """
         self._retry_pause_s = retry_pause_s
-        self._heartbeat_to_pass = tallies.get(self._heartbeat_stream, 0)
-        self._anything_arrived_s = now_s
+        self._heartbeat_at_end = tallies.get(self._heartbeat_stream, 0)
+        self._wait_began_s = now_s
 
     def baseline(self) -> Baseline:
         """Return what the config's sampler has left out here, once the shipper has caught up."""
@@ -131,54 +135,61 @@ class ScenarioCount:
         return Baseline()
 
     def count(self, baseline: Baseline, now_s: float, wait_s: float) -> Count:
-        """Return the count as it stands, given a sampler's baseline and the planned wait."""
-        lines = self._classify_lines()
-        filtered = self._filtered(baseline) if lines.absent else 0
-        unexplained = lines.absent - filtered
+        """Return the present count.
 
-        # Of the lines that the shipper has not passed, a filter would have kept its usual share.
-        kept_share = 1 - filtered / max(1, self.written)
-        never_arrived = min(unexplained, round(self._unpassed_lines() * kept_share))
+        `baseline` is what the config's sampler drops without a fault. `wait_s` is the planned wait.
+        """
+        pods = [self._lines_of(pod) for pod in self.pods]
+        first_pod = pods[0]
+        cut = sum(lines.cut for lines in pods)
+        absent = sum(lines.absent for lines in pods)
+        filtered = self._filtered(baseline) if absent else 0
+        unexplained = absent - filtered
 
-        stuck_after_s = min(wait_s, max(STUCK_S, self._retry_pause_s) + self.flush_s)
-        stuck = now_s - self._anything_arrived_s >= stuck_after_s
+        never_arrived = 0
+        if not self.has_caught_up:
+            # Of the lines that the shipper has not reached, a filter would keep its usual share.
+            kept_share = 1 - filtered / max(1, self.written)
+            never_arrived = min(unexplained, round(first_pod.absent_at_end() * kept_share))
+
+        stuck = self._is_stuck(now_s, wait_s)
         is_coming = self.since_last_line_s(now_s) < QUIET_S + self.flush_s
-        may_be_late = not self.has_caught_up or (unexplained + lines.cut > 0 and is_coming)
+        may_be_late = not self.has_caught_up or (unexplained + cut > 0 and is_coming)
 
-        gaps = self._gaps_of(self.pods[0]) if lines.absent else []
-        longest_gap = max(gaps, key=len, default=range(1, 1))
+        gaps = first_pod.gaps() if absent else []
+        longest_gap = max(gaps, key=len, default=None)
         return Count(
             written=self.written,
-            whole=lines.whole,
-            cut=lines.cut,
+            whole=sum(lines.whole for lines in pods),
+            cut=cut,
             filtered=filtered,
             lost=unexplained - never_arrived,
             never_arrived=never_arrived,
-            excused=lines.excused,
+            excused=sum(lines.excused for lines in pods),
             duplicates=self._count_duplicates(),
             stuck=stuck,
             still_arriving=may_be_late and not stuck,
             joined=sum(len(self.arrivals.joined[pod]) for pod in self.pods),
-            longest_gap=len(longest_gap),
-            lines_before_gap=longest_gap.start - 1,
+            longest_gap=len(longest_gap) if longest_gap else 0,
+            lines_before_gap=longest_gap.start - 1 if longest_gap else 0,
         )
 
     @property
     def _heartbeat_stream(self) -> str:
         return self.pods[0] + HEARTBEAT_SUFFIX
 
-    @property
-    def _undeliverable(self) -> list[int]:
-        """Return the numbers of the first pod's lines that the destination never takes."""
-        too_long = [
-            number for number, size in self.line_bytes.items() if size > self.line_bytes_max
-        ]
-        return [*self.rejected, *too_long]
+    def _is_stuck(self, now_s: float, wait_s: float) -> bool:
+        silent_since_s = max(self._wait_began_s, self._lines.grew_s, self._heartbeats.grew_s)
+        silence_s_max = max(STUCK_S, self._retry_pause_s) + self.flush_s
+        return now_s - silent_since_s >= min(wait_s, silence_s_max)
 
-    def _undeliverable_of(self, pod: str, written: int) -> set[int]:
-        if pod != self.pods[0]:
-            return set()
-        return {number for number in self._undeliverable if number <= written}
+    def _lines_of(self, pod: str) -> PodLines:
+        undeliverable = []
+        if pod == self.pods[0]:
+            sizes = self.line_bytes
+            too_long = [number for number in sizes if sizes[number] > self.line_bytes_max]
+            undeliverable = [*self.rejected, *too_long]
+        return PodLines(self.arrivals, pod, self._written.get(pod, 0), undeliverable)
 
     def _count_duplicates(self) -> int:
         return sum(self.arrivals.repeated[pod] for pod in self.pods)
@@ -188,7 +199,7 @@ class ScenarioCount:
         written = {pod: tallies.get(pod, 0) for pod in self.pods}
         if written != self._written:
             self._written = written
-            self._heartbeat_to_pass = tallies.get(self._heartbeat_stream, 0)
+            self._heartbeat_at_end = tallies.get(self._heartbeat_stream, 0)
 
         if self.written > written_before and self._updated_s is not None:
             self._add_writing(self.written - written_before, now_s - self._updated_s)
@@ -202,40 +213,6 @@ class ScenarioCount:
         else:
             periods.append(_WritingPeriod(lines, seconds))
 
-    def _update_arrived(self, now_s: float) -> None:
-        lines = self.arrived
-        heartbeats = self.arrivals.distinct[self._heartbeat_stream]
-        if lines > self._arrived_lines:
-            self._line_arrived_s = now_s
-        if lines > self._arrived_lines or heartbeats > self._arrived_heartbeats:
-            self._anything_arrived_s = now_s
-        self._arrived_lines = lines
-        self._arrived_heartbeats = heartbeats
-
-        duplicates = self._count_duplicates()
-        if duplicates > self._duplicates:
-            self._duplicates = duplicates
-            self._duplicate_arrived_s = now_s
-
-    def _classify_lines(self) -> _SortedLines:
-        total = _SortedLines()
-        for pod, written in self._written.items():
-            seen = self.arrivals.seen.get(pod, bytearray(b"\1"))
-            # Byte N of `seen` is 1 if line N has arrived. Byte 0 is a placeholder.
-            arrived = seen.count(1, 1, written + 1)
-            cut = {number for number in self.arrivals.cut[pod] if number <= written}
-            undeliverable = self._undeliverable_of(pod, written)
-            # The number may lie beyond the end of `seen`.
-            absent_undeliverable = sum(
-                seen[number : number + 1] != b"\1" for number in undeliverable
-            )
-
-            total.whole += arrived - len(cut)
-            total.cut += len(cut - undeliverable)
-            total.absent += written - arrived - absent_undeliverable
-            total.excused += absent_undeliverable + len(cut & undeliverable)
-        return total
-
     def _filtered(self, baseline: Baseline) -> int:
         """Return the absent lines that the config's sampler or rate limit explains."""
         if not baseline.missing and self.rate_limit is None:
@@ -248,7 +225,7 @@ class ScenarioCount:
         if limit is None:
             return 0
 
-        # Only the periods above the limit count, because slow ones earn no credit for later.
+        # A limit drops lines only while the pods write too fast. The heartbeats share the limit.
         fast_s = 0.0
         slow_lines = 0
         for period in self._writing_periods:
@@ -259,24 +236,4 @@ class ScenarioCount:
         return rate_limited(limit, self.written - slow_lines, fast_s, HEARTBEATS_PER_S, gaps)
 
     def _gap_lengths(self) -> list[int]:
-        return [len(gap) for pod in self._written for gap in self._gaps_of(pod)]
-
-    def _gaps_of(self, pod: str) -> list[range]:
-        """Return each run of a pod's lines that have not arrived, without undeliverable lines."""
-        written = self._written.get(pod, 0)
-        seen = self.arrivals.seen.get(pod, bytearray(b"\1"))[: written + 1].ljust(
-            written + 1, b"\0"
-        )
-        for number in self._undeliverable_of(pod, written):
-            seen[number] = 1
-        return [range(*gap.span()) for gap in re.finditer(rb"\0+", seen)]
-
-    def _unpassed_lines(self) -> int:
-        """Count the first pod's lines after its last arrival, or 0 if the shipper has caught up."""
-        if self.has_caught_up:
-            return 0
-
-        written = self._written.get(self.pods[0], 0)
-        highest = self.arrivals.highest_number(self.pods[0])
-        undeliverable = sum(highest < number <= written for number in self._undeliverable)
-        return max(0, written - highest) - undeliverable
+        return [len(gap) for pod in self.pods for gap in self._lines_of(pod).gaps()]

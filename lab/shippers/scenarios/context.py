@@ -2,7 +2,7 @@
 
 A step is a generator that yields whenever it waits, so that all scenarios of a round run in one
 thread. An *order* tells a pod what to write: counted lines, and *heartbeats*, which show that the
-shipper still sends. A *proof* says whether a step really happened; if not, it shows nothing.
+shipper still sends. A *proof* says whether a step has really happened, which a pass requires.
 """
 
 from collections.abc import Callable, Generator, Mapping, Sequence
@@ -12,6 +12,7 @@ from typing import Protocol
 from lab.core.clock import Clock
 from lab.faults.fault import Fault
 from lab.shippers.results import Proof
+from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.testbed import Order, Testbed
 
 Proofs = Proof | Mapping[str, Proof]
@@ -27,7 +28,7 @@ USUAL_ORDER = Order(LINES_PER_S)
 
 
 class Observer(Protocol):
-    """Records what a scenario does."""
+    """Records what a scenario does, and injects its faults."""
 
     def add_proof(self, proof: Proofs) -> None:
         """Note what shows that a step has happened, or that it has not."""
@@ -76,6 +77,11 @@ class ScenarioContext:
     _pods_taken: int = 1  # The first pod is always in use.
     _prove_outage: Callable[[], Proofs] | None = None
 
+    @property
+    def heartbeat_stream(self) -> str:
+        """Return the name under which the first pod's heartbeats are counted."""
+        return self.pods[0] + HEARTBEAT_SUFFIX
+
     def write(self, order: Order = USUAL_ORDER) -> None:
         """Make the first pod follow this order until it gets another, or the scenario ends."""
         self._is_writing = True
@@ -98,12 +104,13 @@ class ScenarioContext:
         self._pods_taken += count
         return self.pods[first : first + count]
 
-    def begin_outage(
-        self, label: str, faults: Sequence[Fault], prove: Callable[[], Proofs]
-    ) -> None:
-        """Begin an outage in place of the present one. `prove` is called just before its end."""
+    def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
+        """Begin an outage in place of the present one. The step must then call `prove_outage`."""
         self.end_outage()
         self.observer.begin_outage(label, faults)
+
+    def prove_outage(self, prove: Callable[[], Proofs]) -> None:
+        """Have `prove` called just before the present outage ends, which may be in a later step."""
         self._prove_outage = prove
 
     def end_outage(self) -> None:

@@ -7,7 +7,7 @@ runs its steps, and tells the planner how long it takes and to which shippers it
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from lab.logs.deployment import Deployment
 from lab.shippers.results import PlannedScenario
@@ -18,6 +18,13 @@ from lab.shippers.scenarios.steps.topics import RecreateTopics
 
 Selection = Literal["quick", "default", "thorough"]
 """Each selection includes the ones before it."""
+
+
+class _Period(NamedTuple):
+    """Holds the usual length of one step, and whether the destination is away during it."""
+
+    seconds: float
+    in_outage: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,13 +53,18 @@ class Scenario:
     decided_by: str = ""
 
     @property
+    def original(self) -> str:
+        """Return the name without a node's suffix: `outage` for the copy `outage-node1`."""
+        return self.copy_of or self.name
+
+    @property
     def duration_s(self) -> float:
-        return sum(seconds for seconds, _ in self._step_durations())
+        return sum(period.seconds for period in self._periods())
 
     @property
     def outage_s(self) -> float:
         """Return how long the destination usually takes no lines from the scenario's node."""
-        return sum(seconds for seconds, in_outage in self._step_durations() if in_outage)
+        return sum(period.seconds for period in self._periods() if period.in_outage)
 
     @property
     def affects_all_nodes(self) -> bool:
@@ -65,6 +77,12 @@ class Scenario:
             if reason := step.why_not_applicable(deployment):
                 return reason
         return ""
+
+    def pod_names(self) -> list[str]:
+        """Return the pods that must run from the start: `app-NAME`, `app-NAME-1` and so on."""
+        extra_pods = sum(step.extra_pods for step in self.steps)
+        first = f"app-{self.name}"
+        return [first, *(f"{first}-{number}" for number in range(1, extra_pods + 1))]
 
     def copies(self, nodes: int) -> list["Scenario"]:
         """Return a copy for each node, named like `outage-node1`."""
@@ -95,6 +113,7 @@ class Scenario:
         )
 
     def to_yaml(self) -> str:
+        """Return the scenario as a file for `--scenario`."""
         nodes = "all" if self.on_all_nodes else 1
         title = json.dumps(self.title)
         lines = [f"name: {self.name}", f"title: {title}", f"nodes: {nodes}", "steps:"]
@@ -105,13 +124,12 @@ class Scenario:
         lines += [f"  - {_as_yaml(step)}" for step in self.steps]
         return "\n".join(lines) + "\n"
 
-    def _step_durations(self) -> Iterator[tuple[float, bool]]:
-        """Yield the length of each step, and whether it is in an outage."""
+    def _periods(self) -> Iterator[_Period]:
         in_outage = False
         for step in self.steps:
             in_outage = step.is_outage_after(before=in_outage) or self.frozen
             extra_s = step.longer_in_outage_s if in_outage else 0.0
-            yield step.duration_s + extra_s, in_outage
+            yield _Period(step.duration_s + extra_s, in_outage)
 
 
 def _as_yaml(step: Step) -> str:
@@ -120,6 +138,11 @@ def _as_yaml(step: Step) -> str:
     for key, value in step:
         settings.append(f"{key}: {value:g}" if isinstance(value, float) else f"{key}: {value}")
     return "{" + ", ".join(settings) + "}"
+
+
+def round_duration_s(scenarios: Sequence[Scenario]) -> float:
+    """Return how long these scenarios take if they run at the same time."""
+    return max(scenario.duration_s for scenario in scenarios)
 
 
 def misplaced_step(steps: Sequence[Step]) -> str:

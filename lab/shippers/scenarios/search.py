@@ -1,18 +1,19 @@
-"""Searches for the shortest sequence of steps in which a shipper loses lines, for `--explore`.
+"""Searches for the shortest sequence of steps in which a log shipper loses lines, for `--explore`.
 
-The search has three stages. It runs random sequences, one on each node, until one loses lines. It
-then runs *parts* of that sequence, which leave steps out, and goes on with the shortest part that
-still loses. When no part or no time is left, it repeats that part on all nodes, to show how often
-the loss occurs.
+The search has three stages, in each of which a *round* runs one sequence on each node:
+
+1. It runs random sequences until one loses lines, such as: cut-off, rotate-log, kill-shipper.
+2. It runs parts of that sequence, and keeps the shortest that still loses: cut-off, kill-shipper.
+3. When no part or no time is left, it repeats that on all nodes, to show how often the loss occurs.
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from itertools import combinations, count
+from itertools import combinations
 
 import numpy as np
 
 from lab.shippers.results import Exploration
-from lab.shippers.scenarios.scenario import Scenario, misplaced_step
+from lab.shippers.scenarios.scenario import Scenario, misplaced_step, round_duration_s
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
 from lab.shippers.scenarios.steps.pods import (
@@ -44,7 +45,60 @@ ROUND_OVERHEAD_S = 45.0
 SHORTEST_NAME = "shortest-loss"
 
 _Part = tuple[int, ...]
-"""A part has the places of the steps that it keeps: `(0, 2)` is the first and the third."""
+"""A part has the indexes of the steps that it keeps: `(0, 2)` is the first and the third."""
+
+
+class _Shrinker:
+    """Shortens a sequence of steps in which one shipper has lost lines."""
+
+    def __init__(self, steps: Sequence[Step], shipper: str) -> None:
+        self.shipper = shipper
+        self.tried: dict[str, _Part] = {}
+        self._steps = steps
+        self._shortest: _Part = tuple(range(len(steps)))
+        self._harmless: list[_Part] = []
+        self._longest_first = True
+
+    def shortest(self) -> Scenario:
+        return _scenario(SHORTEST_NAME, self._steps_of(self._shortest), on_all_nodes=True)
+
+    def next_round(self, nodes: int, left_s: float) -> list[Scenario]:
+        """Return shorter sequences to try, or [] if there are none or the time is too short."""
+        numbered = enumerate(self._candidates()[:nodes], len(self.tried) + 1)
+        parts = {f"shorter-{number}": part for number, part in numbered}
+        scenarios = [_scenario(name, self._steps_of(part)) for name, part in parts.items()]
+
+        last_round_s = _time_needed_s([self.shortest()])
+        if not scenarios or _time_needed_s(scenarios) + last_round_s > left_s:
+            return []
+
+        # Rounds take turns: the longest parts show which steps are needed, and the shortest ones
+        # then have only these.
+        self._longest_first = not self._longest_first
+        self.tried |= parts
+        return scenarios
+
+    def report(self, scenario: str, losers: Collection[str]) -> None:
+        part = self.tried[scenario]
+        if self.shipper not in losers:
+            self._harmless.append(part)
+        elif len(part) < len(self._shortest):
+            self._shortest = part
+
+    def _candidates(self) -> list[_Part]:
+        parts: list[_Part] = []
+        for length in range(1, len(self._shortest)):
+            parts += filter(self._is_worth_trying, combinations(self._shortest, length))
+        return sorted(parts, key=len, reverse=self._longest_first)
+
+    def _is_worth_trying(self, part: _Part) -> bool:
+        if misplaced_step(self._steps_of(part)):
+            return False
+        # A part of a harmless sequence is taken to be harmless.
+        return not any(set(part) <= set(harmless) for harmless in self._harmless)
+
+    def _steps_of(self, part: _Part) -> list[Step]:
+        return [self._steps[index] for index in part]
 
 
 class Search:
@@ -57,22 +111,16 @@ class Search:
     """
 
     def __init__(self, seed: int, nodes: int, accepted: Sequence[Scenario] = ()) -> None:
-        self._seed = seed
-        self._nodes = nodes
-        self._is_over = False
-
         single_steps = [scenario for scenario in accepted if len(scenario.steps) == 1]
         left_out = {type(scenario.steps[0]) for scenario in single_steps if not scenario.frozen}
         self._events = [event for event in EVENTS if event not in left_out]
+        self._seed = seed
         self._random = np.random.default_rng(seed)
-        self._drawn: dict[str, Scenario] = {}
+        self._nodes = nodes
 
-        self._losing_steps: Sequence[Step] = ()
-        self._losing_shipper = ""
-        self._shortest_part: _Part = ()
-        self._tried_parts: dict[str, _Part] = {}
-        self._harmless_parts: list[_Part] = []
-        self._shortening_rounds = count()
+        self._drawn: dict[str, Scenario] = {}
+        self._shrinker: _Shrinker | None = None  # The first loss starts it.
+        self._is_over = False
 
     def next_round(self, left_s: float) -> list[Scenario]:
         """Advance the search, and return the scenarios of its next round, or [] if it is over.
@@ -81,47 +129,38 @@ class Search:
         """
         if self._is_over:
             return []
-        if not self._losing_steps:
+        if self._shrinker is None:
             return self._random_round(left_s)
-
-        numbered = enumerate(self._next_parts(), len(self._tried_parts) + 1)
-        parts = {f"shorter-{number}": part for number, part in numbered}
-        shorter = [_scenario(name, self._steps_of(part)) for name, part in parts.items()]
-        if shorter and _round_duration_s(shorter) + _round_duration_s([self._shortest()]) <= left_s:
-            self._tried_parts |= parts
+        if shorter := self._shrinker.next_round(self._nodes, left_s):
             return shorter
 
         self._is_over = True
-        return self._shortest().copies(self._nodes)
+        return self._shrinker.shortest().copies(self._nodes)
 
     def report(self, losers: Mapping[str, Collection[str]]) -> None:
         """Take the result of a round: the shippers that lost lines, by scenario."""
-        if not self._losing_steps:
-            self._note_first_loss(losers)
-
-        for name, shippers in losers.items():
-            if name not in self._tried_parts:
-                continue
-            part = self._tried_parts[name]
-            if self._losing_shipper not in shippers:
-                self._harmless_parts.append(part)
-            elif len(part) < len(self._shortest_part):
-                self._shortest_part = part
+        if self._shrinker is None:
+            self._follow_first_loss(losers)
+        elif not self._is_over:
+            for scenario, shippers in losers.items():
+                self._shrinker.report(scenario, shippers)
 
     def result(self) -> Exploration:
+        if self._shrinker is None:
+            return Exploration(seed=self._seed, random=len(self._drawn))
         return Exploration(
             seed=self._seed,
             random=len(self._drawn),
-            shorter=len(self._tried_parts),
-            shipper=self._losing_shipper,
-            shortest=self._shortest().to_yaml() if self._losing_steps else "",
+            shorter=len(self._shrinker.tried),
+            shipper=self._shrinker.shipper,
+            shortest=self._shrinker.shortest().to_yaml(),
         )
 
     def _random_round(self, left_s: float) -> list[Scenario]:
         first = len(self._drawn) + 1
         numbers = range(first, first + self._nodes)
         scenarios = [_scenario(f"random-{number}", self._draw_steps()) for number in numbers]
-        if self._drawn and _round_duration_s(scenarios) > left_s:
+        if self._drawn and _time_needed_s(scenarios) > left_s:
             return []
 
         self._drawn |= {scenario.name: scenario for scenario in scenarios}
@@ -134,46 +173,19 @@ class Search:
         kinds = [self._events[random.integers(len(self._events))] for _ in range(length)]
 
         if random.random() < OUTAGE_CHANCE:
-            outage_place = int(random.integers(2))
+            outage_index = int(random.integers(2))
             outage = (CutOff, RefuseConnections)[random.integers(2)]
-            kinds.insert(outage_place, outage)
+            kinds.insert(outage_index, outage)
             if random.random() < RECONNECT_CHANCE:
-                kinds.insert(random.integers(outage_place + 1, len(kinds)), Reconnect)
+                kinds.insert(random.integers(outage_index + 1, len(kinds)), Reconnect)
         # Each step ends with a pause of 2 to 10 s.
         return [kind(seconds=int(random.integers(2, 11))) for kind in kinds]
 
-    def _note_first_loss(self, losers: Mapping[str, Collection[str]]) -> None:
-        """Choose the sequence and the shipper that the search follows from now on."""
+    def _follow_first_loss(self, losers: Mapping[str, Collection[str]]) -> None:
         losing = [self._drawn[name] for name, shippers in losers.items() if shippers]
-        if not losing:
-            return
-
-        shortest = min(losing, key=lambda scenario: (len(scenario.steps), scenario.duration_s))
-        self._losing_steps = shortest.steps
-        self._shortest_part = tuple(range(len(shortest.steps)))
-        self._losing_shipper = min(losers[shortest.name])
-
-    def _next_parts(self) -> list[_Part]:
-        parts: list[_Part] = []
-        for length in range(1, len(self._shortest_part)):
-            parts += filter(self._is_worth_trying, combinations(self._shortest_part, length))
-
-        # Rounds take turns: the longest parts show which steps are needed, and the shortest ones
-        # then have only these.
-        longest_first = next(self._shortening_rounds) % 2 == 0
-        return sorted(parts, key=len, reverse=longest_first)[: self._nodes]
-
-    def _is_worth_trying(self, part: _Part) -> bool:
-        if misplaced_step(self._steps_of(part)):
-            return False
-        # A part of a harmless sequence is taken to be harmless.
-        return not any(set(part) <= set(harmless) for harmless in self._harmless_parts)
-
-    def _steps_of(self, part: _Part) -> list[Step]:
-        return [self._losing_steps[place] for place in part]
-
-    def _shortest(self) -> Scenario:
-        return _scenario(SHORTEST_NAME, self._steps_of(self._shortest_part), on_all_nodes=True)
+        if losing:
+            shortest = min(losing, key=lambda scenario: (len(scenario.steps), scenario.duration_s))
+            self._shrinker = _Shrinker(shortest.steps, shipper=min(losers[shortest.name]))
 
 
 def _scenario(name: str, steps: Sequence[Step], *, on_all_nodes: bool = False) -> Scenario:
@@ -181,5 +193,5 @@ def _scenario(name: str, steps: Sequence[Step], *, on_all_nodes: bool = False) -
     return Scenario(name, f"The steps are {step_names}", steps, on_all_nodes=on_all_nodes)
 
 
-def _round_duration_s(scenarios: Sequence[Scenario]) -> float:
-    return max(scenario.duration_s for scenario in scenarios) + ROUND_OVERHEAD_S
+def _time_needed_s(scenarios: Sequence[Scenario]) -> float:
+    return round_duration_s(scenarios) + ROUND_OVERHEAD_S

@@ -6,6 +6,7 @@ scenario, the destination answers no node from start to end.
 
 from collections.abc import Iterable, Sequence
 from difflib import get_close_matches
+from functools import partial
 from typing import get_args
 
 from lab.core.errors import Refused
@@ -36,6 +37,7 @@ _UPDATE = [Write(seconds=5), UpdateShipper()]
 _KILL = [Write(seconds=15), KillShipperStep()]
 # librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
 _OUTAGE = [Write(seconds=315, lines_per_s=20)]
+_reject = partial(RejectRequestsStep, seconds=30)
 
 # Fluent Bit has 16,384 tasks, and 40 pods take 40 of them in each second of an outage.
 BUSY_NODE = Scenario(
@@ -123,30 +125,14 @@ SCENARIOS = [
         "A pod is replaced under the same name",
         [Write(seconds=5), ReplacePod(seconds=10)],
     ),
-    Scenario(
-        "status-429",
-        "The server answers 429 for 30 s",
-        [RejectRequestsStep(reason="429", seconds=30)],
-    ),
-    Scenario(
-        "status-500",
-        "The server answers 500 for 30 s",
-        [RejectRequestsStep(reason="500", seconds=30)],
-    ),
-    Scenario(
-        "status-503",
-        "The server answers 503 for 30 s",
-        [RejectRequestsStep(reason="503", seconds=30)],
-    ),
-    Scenario(
-        "login-refused",
-        "The server refuses the login for 30 s",
-        [RejectRequestsStep(reason="login", seconds=30)],
-    ),
+    Scenario("status-429", "The server answers 429 for 30 s", [_reject(reason="429")]),
+    Scenario("status-500", "The server answers 500 for 30 s", [_reject(reason="500")]),
+    Scenario("status-503", "The server answers 503 for 30 s", [_reject(reason="503")]),
+    Scenario("login-refused", "The server refuses the login for 30 s", [_reject(reason="login")]),
     Scenario(
         "bulk-fails-in-part",
         "Half of each bulk request fails for 30 s",
-        [RejectRequestsStep(reason="bulk-items", seconds=30)],
+        [_reject(reason="bulk-items")],
     ),
     Scenario(
         "field-changes-type", "A field is a number at first, and later a text", [ChangeFieldType()]
@@ -167,13 +153,13 @@ HARM_SCENARIOS = ("refused", "status-503", "rejected-line", "dead-output")
 """`lab shipper fix` adds these scenarios, to check that a patch makes nothing worse."""
 
 
-def find_scenarios(names: Iterable[str], own: Sequence[Scenario] = ()) -> list[Scenario]:
-    """Return the named scenarios, built in or the user's `own`. A text may be a list with commas.
+def find_scenarios(names: Iterable[str], from_files: Sequence[Scenario] = ()) -> list[Scenario]:
+    """Look up scenarios by name, in the table's order. One text may name several: `outage,backlog`.
 
     Raises:
         Refused: there is no such scenario.
     """
-    scenarios = [*SCENARIOS, *own]
+    scenarios = [*SCENARIOS, *from_files]
     known = [scenario.name for scenario in scenarios]
     wanted = []
     for text in names:

@@ -34,6 +34,7 @@ Shorter words would compress the oversized line below 1 MiB.
 """
 _WORDS = TEXT.replace(".", " ").replace(" ", ",") * 40
 _LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
+"""This table for `bytes.translate` turns any byte into a letter."""
 
 
 def format_line(
@@ -45,7 +46,9 @@ def format_line(
 ) -> str:
     """Return a JSON line with a text of `size` bytes, or else with `text`.
 
-    Its message is `line:NAME:NUMBER:LENGTH:TEXT`, so a line that was cut can be recognized.
+    The message states the length of its text, so that a truncated line can be recognized:
+
+        {"level": "info", "seq": 7, "message": "line:app-control:7:6:hello."}
     """
     if size and size <= len(_WORDS):
         text = _WORDS[: size - 1] + "."
@@ -68,6 +71,7 @@ def _random_text(size: int) -> str:
 
 
 def _with_digit_groups(number: int) -> str:
+    """Write 12345 as `12_345`, because a config may mask long runs of digits."""
     return str(number) if number < 10_000 else f"{number:_}"
 
 
@@ -78,6 +82,7 @@ class Stream:
         self._name = name
         self._lines_due = 0.0
 
+        # The tally is a 64-bit integer in a mapped file, which the lab reads from the node.
         file = os.open(f"{folder}/{name}", os.O_RDWR | os.O_CREAT, 0o644)
         os.ftruncate(file, TALLY_BYTES)
         self._tally = memoryview(mmap.mmap(file, TALLY_BYTES)).cast("Q")
@@ -89,10 +94,11 @@ class Stream:
 
     def write(self, lines: float, order: dict[str, Any]) -> None:
         """Write this many lines as the order says. A fraction carries over to the next call."""
-        self._lines_due += lines
-        first = self.written + 1
-        last = min(first + int(self._lines_due) - 1, order.get("lines_max") or sys.maxsize)
-        self._lines_due %= 1
+        whole_lines, self._lines_due = divmod(self._lines_due + lines, 1)
+        last = self.written + int(whole_lines)
+        if order.get("lines_max"):
+            last = min(last, order["lines_max"])
+        numbers = range(self.written + 1, last + 1)
 
         # The order can give single lines a size or a text. The others cycle through usual sizes.
         sizes = order.get("sizes") or {}
@@ -101,13 +107,13 @@ class Stream:
         status = order.get("status")
 
         batch = []
-        for number in range(first, last + 1):
+        for number in numbers:
             key = str(number)
             size = sizes.get(key, usual_sizes[number % len(usual_sizes)])
             batch.append(format_line(self._name, number, size, status, texts.get(key, TEXT)))
         sys.stdout.write("".join(batch))
         sys.stdout.flush()
-        self._tally[0] = max(last, first - 1)
+        self._tally[0] += len(numbers)
 
 
 def read_order(path: str) -> dict[str, Any]:

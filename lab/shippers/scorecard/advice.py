@@ -50,12 +50,13 @@ def can_be_patched(shipper: PlannedShipper, advice: Sequence[Advice]) -> bool:
     """Return whether `lab shipper fix` is worth suggesting for a shipper with this advice."""
     if shipper.program not in PATCHED_PROGRAMS:
         return False
-    if _stored_fixes(shipper) is None:
+    if _stored_fixes(shipper) is None:  # Only the command itself can tell whether a fix exists.
         return bool(advice)
     return any(entry.lines for entry in advice)
 
 
 def _stored_fixes(shipper: PlannedShipper) -> Sequence[PlannedFix] | None:
+    """Return the fixes in the test's plan, or None if their search has failed or never ran."""
     return shipper.advice.fixes if shipper.advice else None
 
 

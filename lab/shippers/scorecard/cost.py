@@ -11,9 +11,10 @@ from pydantic import Field
 
 from lab.checkers.result import VerdictPart
 from lab.core.formatting import number, pluralize
-from lab.shippers.results import Cost, PlannedShipper, ShipperOutcome, ShipperTest
+from lab.shippers.results import Cost, CostLimits, PlannedShipper, ShipperOutcome, ShipperTest
 
 REST_SCENARIO = "control"
+"""This scenario has no fault, so it shows the CPU use at rest."""
 FULL_LOG_SCENARIO = "update-full-log"
 
 
@@ -48,7 +49,7 @@ def judge_cost(test: ShipperTest, planned: PlannedShipper) -> list[CostVerdict]:
 
     limits = test.plan.limits
     is_measured = any(outcome.cost != Cost() for outcome in outcomes.values())
-    if not is_measured and not any(limit for _, limit in limits):
+    if not is_measured and limits == CostLimits():
         return []
 
     at_rest = _outcomes_of_copies(test, outcomes, REST_SCENARIO)
@@ -78,6 +79,7 @@ def _outcomes_of_copies(
 def _peak(
     outcomes: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float | None]
 ) -> _Peak | None:
+    """Return the highest value of a figure in any scenario, or None if it was never measured."""
     peaks = []
     for scenario, outcome in outcomes.items():
         value = figure(outcome.cost)
@@ -105,28 +107,28 @@ def _report_duplicates(updates: list[ShipperOutcome], limit: int | None) -> Cost
         text = f"not measured without {FULL_LOG_SCENARIO}"
         return CostVerdict(name="duplicates", text=text, limit=limit, outcome="passed")
 
-    counts = []
-    for update in updates:
-        counts += [update.count, *update.outputs.values()]
-    value = max(count.duplicates for count in counts)
+    value = max(count.duplicates for update in updates for count in update.all_counts)
     text = f"{pluralize(value, 'line')} for each full log"
     return CostVerdict(name="duplicates", value=value, text=text, limit=limit, outcome="passed")
 
 
 def _judge_burst(peak: _Peak | None, rest_cores: list[float], limit: float | None) -> CostVerdict:
-    burst_ratio = None
+    """Judge the ratio of the peak CPU to that at rest: 0.05 and 0.01 cores are a burst of 5."""
+    ratio = None
     if peak is None:
         text = "not measured without an outage"
+    elif not rest_cores:
+        text = f"{_describe_cores(peak)}; the use at rest is not measured without {REST_SCENARIO}"
     else:
-        burst = f"{number(peak.value, 'cores')} in scenario {peak.scenario}"
-        if rest_cores:
-            mean_rest_cores = sum(rest_cores) / len(rest_cores)
-            burst_ratio = round(peak.value / mean_rest_cores, 1)
-            at_rest = f"{number(mean_rest_cores)} in {REST_SCENARIO}"
-            text = f"{burst_ratio:g} times the use at rest: {burst}, and {at_rest}"
-        else:
-            text = f"{burst}; the use at rest is not measured without {REST_SCENARIO}"
-    return _compare_with_limit("burst", burst_ratio, text, limit, f"{number(limit)} times")
+        mean_rest_cores = sum(rest_cores) / len(rest_cores)
+        ratio = round(peak.value / mean_rest_cores, 1)
+        at_rest = f"{number(mean_rest_cores)} in {REST_SCENARIO}"
+        text = f"{ratio:g} times the use at rest: {_describe_cores(peak)}, and {at_rest}"
+    return _compare_with_limit("burst", ratio, text, limit, f"{number(limit)} times")
+
+
+def _describe_cores(peak: _Peak) -> str:
+    return f"{number(peak.value, 'cores')} in scenario {peak.scenario}"
 
 
 def _compare_with_limit(

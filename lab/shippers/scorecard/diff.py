@@ -1,15 +1,19 @@
-"""Compares two shipper tests for `lab diff`, as text tables and as a page.
+"""Compares two shipper tests, A and B, for `lab diff`, as text tables and as a page.
 
-The shippers are paired. Each pair gets a table of its settings, and one of its scenarios.
+Each shipper of A is paired with one of B. A pair gets a table of the settings that differ, and a
+table with the result of each scenario:
+
+    Scorecard of fluent-bit
+                      A                B        missing lines, B less A
+      rolling-update  425 lost (22 %)  no loss  -425
 """
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lab.core import screen
 from lab.report.diff.rows import DiffRow, DiffTable
-from lab.shippers.results import Plan
-from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard
+from lab.shippers.results import Plan, PlannedShipper
+from lab.shippers.scorecard.verdicts import ScenarioVerdict, Scorecard
 from lab.shippers.scorecard.wording import headline, short_result, summarize
 from lab.shippers.template import render_template
 
@@ -24,6 +28,15 @@ class ComparedTest:
     name: str
     plan: Plan
     card: Scorecard
+
+
+@dataclass(frozen=True, slots=True)
+class _Column:
+    """Holds one shipper of one test. The default stands for a shipper that the test lacks."""
+
+    name: str = ""
+    settings: dict[str, str] = field(default_factory=dict)
+    verdicts: dict[str, ScenarioVerdict] = field(default_factory=dict)
 
 
 def format_text(first: ComparedTest, second: ComparedTest) -> list[str]:
@@ -45,7 +58,7 @@ def screen_lines(
 ) -> list[str]:
     """Return both results and the rows that differ, in at most `room` lines."""
     headlines = [f"{side.label}: {side.name}: {headline(side.card)}" for side in (first, second)]
-    opening = screen.wrap("\n".join(headlines), 2, columns)
+    opening = screen.wrap("\n".join(headlines), columns=columns)
     closing = ["", CAVEAT]
 
     body = []
@@ -66,52 +79,36 @@ def render_page(first: ComparedTest, second: ComparedTest) -> str:
     """Return the HTML page. The same tests always give the same bytes."""
     sides = [(side, headline(side.card)) for side in (first, second)]
     tables = _tables(first, second)
-    return render_template(
-        "scorecard_diff.html.j2", None, sides=sides, tables=tables, caveat=CAVEAT
-    )
+    return render_template("scorecard_diff.html.j2", sides=sides, tables=tables, caveat=CAVEAT)
 
 
 def _tables(first: ComparedTest, second: ComparedTest) -> list[DiffTable]:
-    names_a = [shipper.name for shipper in first.card.shippers]
-    names_b = [shipper.name for shipper in second.card.shippers]
-
     tables = []
-    for name_a, name_b in _pair_shippers(names_a, names_b):
-        distinct_names = dict.fromkeys(name for name in (name_a, name_b) if name)
-        title = " and ".join(distinct_names)
+    for column_a, column_b in _pair_columns(_columns(first), _columns(second)):
+        names = [column.name for column in (column_a, column_b) if column.name]
+        title = " and ".join(dict.fromkeys(names))
 
-        settings = _differing_settings(_settings(first, name_a), _settings(second, name_b))
+        settings = _differing_settings(column_a.settings, column_b.settings)
         if settings:
             tables.append(DiffTable(f"Settings that differ for {title}", settings))
 
-        rows = _scenario_rows(_verdicts(first, name_a), _verdicts(second, name_b))
+        rows = [
+            _scenario_row(name, column_a.verdicts.get(name), column_b.verdicts.get(name))
+            for name in column_a.verdicts | column_b.verdicts
+        ]
         tables.append(DiffTable(f"Scorecard of {title}", rows, "missing lines, B less A"))
     return tables
 
 
-def _pair_shippers(first: Sequence[str], second: Sequence[str]) -> list[tuple[str, str]]:
-    """Pair the shippers by name. If each test has one shipper left over, pair those two as well.
-
-    A shipper without a partner is paired with an empty name.
-    """
-    pairs = [(name, name) for name in first if name in second]
-    only_first = [name for name in first if name not in second]
-    only_second = [name for name in second if name not in first]
-
-    if len(only_first) == len(only_second) == 1:
-        pairs.append((only_first[0], only_second[0]))
-    else:
-        pairs += [(name, "") for name in only_first]
-        pairs += [("", name) for name in only_second]
-    return pairs
+def _columns(test: ComparedTest) -> dict[str, _Column]:
+    columns = {}
+    for planned, judged in zip(test.plan.shippers, test.card.shippers, strict=True):
+        verdicts = {verdict.scenario: verdict for verdict in judged.scenarios}
+        columns[planned.name] = _Column(planned.name, _settings(test.plan, planned), verdicts)
+    return columns
 
 
-def _settings(side: ComparedTest, name: str) -> dict[str, str]:
-    plan = side.plan
-    shipper = next((shipper for shipper in plan.shippers if shipper.name == name), None)
-    if shipper is None:
-        return {}
-
+def _settings(plan: Plan, shipper: PlannedShipper) -> dict[str, str]:
     settings = {
         "input": shipper.source,
         "digest": shipper.digest,
@@ -124,42 +121,42 @@ def _settings(side: ComparedTest, name: str) -> dict[str, str]:
     return settings
 
 
+def _pair_columns(
+    first: dict[str, _Column], second: dict[str, _Column]
+) -> list[tuple[_Column, _Column]]:
+    """Pair the shippers by name. If each test has one shipper left over, pair those two as well."""
+    pairs = [(first[name], second[name]) for name in first if name in second]
+    only_first = [first[name] for name in first if name not in second]
+    only_second = [second[name] for name in second if name not in first]
+
+    if len(only_first) == len(only_second) == 1:
+        pairs.append((only_first[0], only_second[0]))
+    else:
+        pairs += [(column, _Column()) for column in only_first]
+        pairs += [(_Column(), column) for column in only_second]
+    return pairs
+
+
 def _differing_settings(first: dict[str, str], second: dict[str, str]) -> list[DiffRow]:
     shared = [key for key in first if key in second]
     return [DiffRow(key, first[key], second[key]) for key in shared if first[key] != second[key]]
 
 
-def _verdicts(side: ComparedTest, name: str) -> dict[str, ScenarioVerdict]:
-    verdicts = {}
-    for shipper in side.card.shippers:
-        if shipper.name == name:
-            verdicts.update({verdict.scenario: verdict for verdict in shipper.scenarios})
-    return verdicts
+def _scenario_row(
+    scenario: str, first: ScenarioVerdict | None, second: ScenarioVerdict | None
+) -> DiffRow:
+    cell_a = short_result(first) if first else "not run"
+    cell_b = short_result(second) if second else "not run"
+
+    missing_a = _missing_lines(first)
+    missing_b = _missing_lines(second)
+    if missing_a is None or missing_b is None or missing_a == missing_b:
+        return DiffRow(scenario, cell_a, cell_b)
+    return DiffRow(scenario, cell_a, cell_b, f"{missing_b - missing_a:+,}")
 
 
-def _scenario_rows(
-    first: dict[str, ScenarioVerdict], second: dict[str, ScenarioVerdict]
-) -> list[DiffRow]:
-    rows = []
-    for scenario in first | second:
-        verdict_a = first.get(scenario)
-        verdict_b = second.get(scenario)
-        change = _change_in_missing_lines(verdict_a, verdict_b)
-        rows.append(DiffRow(scenario, _cell(verdict_a), _cell(verdict_b), change))
-    return rows
-
-
-def _cell(verdict: ScenarioVerdict | None) -> str:
-    return short_result(verdict) if verdict else "not run"
-
-
-def _change_in_missing_lines(first: ScenarioVerdict | None, second: ScenarioVerdict | None) -> str:
-    """Return a difference such as `-1,840`, or an empty text if it is 0 or not known."""
-    missing = []
-    for verdict in (first, second):
-        if verdict is None or verdict.count is None or verdict.outcome == "unknown":
-            return ""
-        missing.append(verdict.count.missing)
-
-    change = missing[1] - missing[0]
-    return f"{change:+,}" if change else ""
+def _missing_lines(verdict: ScenarioVerdict | None) -> int | None:
+    """Return the number of missing lines, or None if it is not known."""
+    if verdict is None or verdict.count is None or verdict.outcome == "unknown":
+        return None
+    return verdict.count.missing

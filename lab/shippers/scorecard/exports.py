@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from lab.core.spreadsheet import csv_text
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 from lab.shippers.results import Count, ShipperTest
-from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.shippers.scorecard.verdicts import ScenarioVerdict, Scorecard, ShipperVerdict
 from lab.shippers.scorecard.wording import COST_TITLES, explain, summarize
 
 _JUNIT_OUTCOMES: Mapping[str, Outcome] = {
@@ -46,9 +46,8 @@ def _scenario_case(
     if verdict.outcome == "accepted":
         message = f"The loss is accepted. {message}"
 
-    original = verdict.copy_of or verdict.scenario
     for advice in shipper.advice:
-        if original in advice.scenarios:
+        if verdict.original in advice.scenarios:
             message += f"\n{advice.cause} {advice.instruction}\n{advice.lines}{advice.note}"
 
     result = test.results.get(verdict.scenario)
@@ -66,22 +65,24 @@ def _limit_cases(shipper: ShipperVerdict) -> Iterator[JunitCase]:
 
 
 def export_csv(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
-    """Return `scorecard.csv` with the counts, and `lines.csv` with the lines over time."""
-    count_columns = ("shipper", "scenario", "outcome", *Count.model_fields)
-    count_rows = []
+    """Return `scorecard.csv` with the final counts, and `lines.csv` with the lines over time."""
+    return {"scorecard.csv": _counts_csv(card).encode(), "lines.csv": _samples_csv(test).encode()}
+
+
+def _counts_csv(card: Scorecard) -> str:
+    rows = []
     for shipper in card.shippers:
         for verdict in shipper.scenarios:
+            # The cells stay empty for a scenario whose lines were not counted.
             figures = [getattr(verdict.count, name, None) for name in Count.model_fields]
-            count_rows.append((shipper.name, verdict.scenario, verdict.outcome, *figures))
+            rows.append((shipper.name, verdict.scenario, verdict.outcome, *figures))
+    return csv_text(("shipper", "scenario", "outcome", *Count.model_fields), rows)
 
-    sample_columns = ("at_s", "shipper", "scenario", "written", "arrived")
-    sample_rows = []
+
+def _samples_csv(test: ShipperTest) -> str:
+    rows = []
     for scenario, samples in test.lines.items():
         for sample in samples:
             for shipper_name, arrived in sample.arrived.items():
-                sample_rows.append((sample.at_s, shipper_name, scenario, sample.written, arrived))
-
-    return {
-        "scorecard.csv": csv_text(count_columns, count_rows).encode(),
-        "lines.csv": csv_text(sample_columns, sample_rows).encode(),
-    }
+                rows.append((sample.at_s, shipper_name, scenario, sample.written, arrived))
+    return csv_text(("at_s", "shipper", "scenario", "written", "arrived"), rows)

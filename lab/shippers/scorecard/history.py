@@ -12,21 +12,10 @@ from lab.core.errors import Refused
 from lab.history.header import FORMAT
 from lab.history.history import HISTORY_FILE, Event, History
 from lab.shippers import results
-from lab.shippers.results import (
-    AddedRound,
-    Exploration,
-    LinesSample,
-    Mark,
-    Plan,
-    ScenarioResult,
-    Scrape,
-    ShipperTest,
-    Status,
-)
+from lab.shippers.results import LinesSample, Mark, Plan, ShipperTest, Status
 
 Model = TypeVar("Model", bound=BaseModel)
 
-_END_STATUSES: dict[str, Status] = {"completed": "completed", "interrupted": "interrupted"}
 _ACTION = "read the shipper test"
 _RESTORE_ADVICE = "restore the file, or run the test again"
 
@@ -52,27 +41,22 @@ def shipper_test_of(history: History) -> ShipperTest:
     for sample in _parse_all(LinesSample, history, results.LINES_EVENT):
         lines.setdefault(sample.scenario, []).append(sample)
     marks = _parse_all(Mark, history, results.MARK_EVENT)
-    scenario_results = _parse_all(ScenarioResult, history, results.SCENARIO_EVENT)
-
-    plan = _parse(Plan, opening)
-    scenarios = list(plan.scenarios)
-    for added_round in _parse_all(AddedRound, history, results.ROUND_EVENT):
-        scenarios += added_round.scenarios
+    scenario_results = _parse_all(results.ScenarioResult, history, results.SCENARIO_EVENT)
 
     end = history.last_event("end")
     stage = history.last_event(results.STAGE_EVENT)
     exploration = history.last_event(results.EXPLORATION_EVENT)
     return ShipperTest(
-        plan=plan.model_copy(update={"scenarios": tuple(scenarios)}),
-        status=_END_STATUSES.get(end["status"], "aborted") if end else "running",
+        plan=_with_added_rounds(_parse(Plan, opening), history),
+        status=_status(end),
         reason=_text_field(end, "reason"),
         stage=_text_field(stage, "title"),
         end_s=history.end_s,
         lines=lines,
         marks=_latest_marks(marks),
         results={result.scenario: result for result in scenario_results},
-        scrapes=_parse_all(Scrape, history, results.SCRAPE_EVENT),
-        exploration=_parse(Exploration, exploration) if exploration else None,
+        scrapes=_parse_all(results.Scrape, history, results.SCRAPE_EVENT),
+        exploration=_parse(results.Exploration, exploration) if exploration else None,
     )
 
 
@@ -88,12 +72,27 @@ def _checked_plan_event(history: History) -> Event:
     return opening
 
 
+def _with_added_rounds(plan: Plan, history: History) -> Plan:
+    """Add the scenarios that `--explore` has proposed during the test."""
+    scenarios = list(plan.scenarios)
+    for added_round in _parse_all(results.AddedRound, history, results.ROUND_EVENT):
+        scenarios += added_round.scenarios
+    return plan.model_copy(update={"scenarios": tuple(scenarios)})
+
+
+def _status(end: Event | None) -> Status:
+    if end is None:
+        return "running"
+    status: Status = end["status"]
+    return status if status in ("completed", "interrupted") else "aborted"
+
+
 def _text_field(event: Event | None, name: str) -> str:
     return str(event.get(name, "")) if event else ""
 
 
 def _latest_marks(marks: list[Mark]) -> list[Mark]:
-    """Return the chart marks by time. A period is stored at its start and end; the last counts."""
+    """Sort the marks by time. A period is stored twice, and the copy with its end is kept."""
     latest = {(mark.at_s, mark.label, mark.scenarios): mark for mark in marks}
     return sorted(latest.values(), key=lambda mark: mark.at_s)
 

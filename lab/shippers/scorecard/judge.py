@@ -1,133 +1,65 @@
-"""Judges a shipper test, and defines the scorecard that is stored as verdict.json.
+"""Judges a shipper test: decides for each log shipper and scenario whether it has passed.
 
-Each shipper gets an outcome in each scenario. It fails if it lost lines, got stuck, sent too many
-duplicates or did other harm; the outcome is *accepted* instead if the user passed `--accept` for
-that scenario. A *doubt* is a reason why the count of lines decides nothing, and makes the outcome
-unknown. A shipper, and the test as a whole, get the worst outcome of their parts.
+A shipper fails a scenario if it lost lines, stopped sending, sent too many duplicates or did other
+harm. If there is a reason to distrust the count of lines, such as an overloaded machine, the
+outcome is unknown instead. The code calls such a reason a *doubt*.
 """
 
-import json
 from collections.abc import Iterable, Iterator
-from typing import Literal
+from dataclasses import dataclass
 
-from pydantic import Field
-
-from lab.checkers.result import VerdictPart
 from lab.core.formatting import pluralize
 from lab.shippers.results import (
-    Count,
-    Exploration,
-    Harm,
     PlannedScenario,
     PlannedShipper,
     ScenarioResult,
     ShipperOutcome,
     ShipperTest,
-    Status,
 )
-from lab.shippers.scorecard.advice import Advice, advise
-from lab.shippers.scorecard.cost import CostVerdict, judge_cost
+from lab.shippers.scorecard.advice import advise
+from lab.shippers.scorecard.cost import judge_cost
 from lab.shippers.scorecard.loss_extent import describe_extent
-from lab.shippers.scorecard.own_metrics import MetricsAnswer, check_own_metrics
+from lab.shippers.scorecard.own_metrics import check_own_metrics
+from lab.shippers.scorecard.verdicts import (
+    Outcome,
+    ScenarioVerdict,
+    Scorecard,
+    ShipperVerdict,
+    worst_outcome,
+)
 
-Outcome = Literal["failed", "unknown", "accepted", "passed", "skipped"]
-"""A scenario is skipped if it does not apply to the shipper's destination."""
-OUTCOMES_WORST_FIRST: tuple[Outcome, ...] = ("failed", "unknown", "accepted", "passed", "skipped")
-EXIT_CODES: dict[Outcome, int] = {
-    "failed": 1,
-    "unknown": 3,
-    "accepted": 0,
-    "passed": 0,
-    "skipped": 0,
-}
+EXIT_CODES = {"failed": 1, "unknown": 3, "accepted": 0, "passed": 0, "skipped": 0}
+RECONNECT_S = 15.0
+"""After a pause between retries, a shipper needs this long to reconnect and to deliver."""
 
 
-class ScenarioVerdict(VerdictPart):
-    """Holds the verdict on one shipper in one scenario."""
+@dataclass(frozen=True, slots=True)
+class _Case:
+    """Holds what a test has measured of one shipper in one scenario."""
 
-    scenario: str
-    outcome: Outcome
-    count: Count | None = Field(
-        None, description="where the lines went; null if they were not counted"
-    )
-    happened: bool = Field(False, description="the lab has proof that the scenario happened")
-    evidence: str = Field("", description="what the lab observed of the scenario")
-    notes: list[str] = Field(
-        default_factory=list, description="why the outcome is unknown, and what else affected it"
-    )
-    metrics: MetricsAnswer | None = Field(
-        None, description="whether the shipper's metrics admitted the loss; null without a loss"
-    )
-    output: str = Field(
-        "",
-        description=(
-            "the topics or hosts of the output whose count this is, "
-            "if the config has several outputs"
-        ),
-    )
-    outputs: dict[str, Count] = Field(
-        default_factory=dict, description="the count of each output, if the config has several"
-    )
-    silent_outputs: list[str] = Field(
-        default_factory=list, description="the outputs that got no line, and are not tested"
-    )
-    excess_duplicates: int = Field(
-        0, description="the duplicates above the limit, in the output with the most"
-    )
-    extent: str = Field(
-        "", description="the loss in terms that do not depend on the scenario's length"
-    )
-    worst_case: bool = Field(
-        False, description="the loss occurred in a worst case that the lab forces"
-    )
-    copy_of: str = Field(
-        "", description="the scenario that ran on all nodes, if this is the result of one of them"
-    )
-    harm: Harm = Field("", description="what the shipper did wrong, apart from losing lines")
-    repeats: int = Field(0, description="how often the lines around a rejected one arrived again")
+    test: ShipperTest
+    shipper: PlannedShipper
+    scenario: PlannedScenario
+    result: ScenarioResult
+    measured: ShipperOutcome
 
     @property
     def is_loss(self) -> bool:
-        """Return whether the shipper surely lost lines or was stuck, even if that is accepted."""
-        if self.outcome not in {"failed", "accepted"} or self.count is None:
-            return False
-        return _is_incomplete(self.count)
+        return self.measured.count.is_incomplete and _find_doubt(self) is None
 
+    @property
+    def is_accepted(self) -> bool:
+        return self.scenario.original in self.test.plan.accepted
 
-class ShipperVerdict(VerdictPart):
-    """Holds the verdict on one shipper."""
+    @property
+    def duplicates(self) -> int:
+        """Return the duplicates of the output with the most."""
+        return max(count.duplicates for count in self.measured.all_counts)
 
-    name: str
-    program: str
-    kind: str = Field("config", description="the kind of input: chart, manifests or config")
-    outcome: Outcome
-    scenarios: list[ScenarioVerdict]
-    advice: list[Advice]
-    servers: list[str] = Field(
-        default_factory=list, description="the servers that the lab ran for its outputs"
-    )
-    cost: list[CostVerdict] = Field(
-        default_factory=list, description="what it used on one node; empty if that was not measured"
-    )
-
-
-class Scorecard(VerdictPart):
-    """Holds the verdict of a shipper test, as it is stored in verdict.json."""
-
-    schema_version: Literal[1] = 1
-    kind: Literal["shipper-test"] = "shipper-test"
-    status: Status
-    outcome: Outcome
-    exit_code: int
-    reasons: list[str] = Field(description="why the test as a whole is incomplete")
-    shippers: list[ShipperVerdict]
-    untried: list[str] = Field(
-        default_factory=list, description="the built-in scenarios that apply, but were not selected"
-    )
-    exploration: Exploration | None = Field(None, description="what --explore found")
-
-    def to_json(self) -> str:
-        return json.dumps(self.model_dump(mode="json"), indent=2, ensure_ascii=False) + "\n"
+    @property
+    def excess_duplicates(self) -> int:
+        limit = self.test.plan.duplicates_max
+        return 0 if limit is None else max(0, self.duplicates - limit)
 
 
 def judge_shipper_test(test: ShipperTest) -> Scorecard:
@@ -137,10 +69,7 @@ def judge_shipper_test(test: ShipperTest) -> Scorecard:
 
     reasons = []
     if test.status != "completed":
-        is_running = test.status == "running"
-        state = "has not finished, or was killed" if is_running else f"was {test.status}"
-        ending = f": {test.reason}" if test.reason else "."
-        reasons.append(f"The test {state}{ending}")
+        reasons.append(_describe_early_end(test))
         outcomes.append("unknown")
 
     outcome = worst_outcome(outcomes)
@@ -155,9 +84,12 @@ def judge_shipper_test(test: ShipperTest) -> Scorecard:
     )
 
 
-def worst_outcome(outcomes: Iterable[Outcome]) -> Outcome:
-    """Return the worst of the outcomes, which is unknown if there are none."""
-    return min(outcomes, key=OUTCOMES_WORST_FIRST.index, default="unknown")
+def _describe_early_end(test: ShipperTest) -> str:
+    if test.status == "running":
+        sentence = "The test has not finished, or was killed"
+    else:
+        sentence = f"The test was {test.status}"
+    return f"{sentence}: {test.reason}" if test.reason else f"{sentence}."
 
 
 def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict:
@@ -183,7 +115,7 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
 
 def _scenarios_with_loss(verdicts: Iterable[ScenarioVerdict]) -> list[str]:
     """Return the names of the scenarios with a loss. One that ran on all nodes is named once."""
-    names = [verdict.copy_of or verdict.scenario for verdict in verdicts if verdict.is_loss]
+    names = [verdict.original for verdict in verdicts if verdict.is_loss]
     return list(dict.fromkeys(names))
 
 
@@ -207,87 +139,70 @@ def _judge_scenario(
         return ScenarioVerdict(
             scenario=name, outcome="unknown", notes=[note], copy_of=scenario.copy_of
         )
-    return _judge_count(test, shipper, scenario, result, measured)
+    return _judge_case(_Case(test, shipper, scenario, result, measured))
 
 
-def _judge_count(
-    test: ShipperTest,
-    shipper: PlannedShipper,
-    scenario: PlannedScenario,
-    result: ScenarioResult,
-    measured: ShipperOutcome,
-) -> ScenarioVerdict:
+def _judge_case(case: _Case) -> ScenarioVerdict:
+    measured = case.measured
     count = measured.count
-    proof = measured.proof
-    doubt = _find_doubt(scenario, result, measured)
-    is_loss = not doubt and _is_incomplete(count)
-    is_accepted = scenario.original in test.plan.accepted
 
-    limit = test.plan.duplicates_max
-    duplicates = max(output.duplicates for output in (count, *measured.outputs.values()))
-    excess = 0 if limit is None else max(0, duplicates - limit)
-
-    outcome: Outcome = "unknown" if doubt else "passed"
-    has_certain_excess = excess and not doubt
-    if proof.harm or is_loss or has_certain_excess:
-        outcome = "accepted" if is_accepted else "failed"
-
-    notes = [proof.evidence] if proof.harm else []
-    if doubt:
-        notes.append(doubt)
-    notes += _count_notes(shipper, measured)
-    if excess:
-        sent = pluralize(duplicates, "duplicate")
-        notes.append(f"There were {sent}, and the limit is {limit:,}.")
-    notes += _cause_notes(scenario, result, measured, is_loss=is_loss)
-    if is_accepted and outcome == "passed":
+    outcome = _decide_outcome(case)
+    notes = [*_count_notes(case), *_cause_notes(case)]
+    if case.is_accepted and outcome == "passed":
         notes.append("A loss is accepted here, but there was none.")
 
     metrics = None
     extent = ""
-    if is_loss:
-        in_scenario = [scrape for scrape in test.scrapes if scrape.scenario == scenario.name]
-        scrapes = [scrape for scrape in in_scenario if scrape.shipper == shipper.name]
-        metrics = check_own_metrics(shipper, scrapes, count.missing)
-        extent = describe_extent(test, scenario, count)
+    if case.is_loss:
+        metrics = check_own_metrics(case.test, case.shipper, case.scenario.name, count.missing)
+        extent = describe_extent(case.test, case.scenario, count)
 
+    # With several outputs, `count` is that of the worst one.
     worst_outputs = [title for title, output in measured.outputs.items() if output == count]
     return ScenarioVerdict(
-        scenario=scenario.name,
+        scenario=case.scenario.name,
         outcome=outcome,
         count=count,
-        happened=proof.happened,
-        evidence=_as_sentence(proof.evidence),
+        happened=measured.proof.happened,
+        evidence=_as_sentence(measured.proof.evidence),
         notes=notes,
         metrics=metrics,
         output=worst_outputs[0] if worst_outputs else "",
         outputs=measured.outputs,
         silent_outputs=list(measured.silent_outputs),
-        excess_duplicates=excess,
+        excess_duplicates=case.excess_duplicates,
         extent=extent,
-        harm=proof.harm,
-        repeats=proof.repeats,
-        worst_case=is_loss and bool(scenario.worst_case),
-        copy_of=scenario.copy_of,
+        harm=measured.proof.harm,
+        repeats=measured.proof.repeats,
+        worst_case=case.is_loss and bool(case.scenario.worst_case),
+        copy_of=case.scenario.copy_of,
     )
 
 
-def _is_incomplete(count: Count) -> bool:
-    return bool(count.missing or count.stuck)
+def _decide_outcome(case: _Case) -> Outcome:
+    failure: Outcome = "accepted" if case.is_accepted else "failed"
+    if case.measured.proof.harm:  # Harm does not depend on the count, so no doubt affects it.
+        return failure
+    if _find_doubt(case):
+        return "unknown"
+    if case.is_loss or case.excess_duplicates:
+        return failure
+    return "passed"
 
 
-def _find_doubt(scenario: PlannedScenario, result: ScenarioResult, measured: ShipperOutcome) -> str:
-    """Return the reason why the count decides nothing, or an empty text."""
-    count = measured.count
+def _find_doubt(case: _Case) -> str | None:
+    """Return a sentence that says why the count decides nothing, or None if it can be trusted."""
+    count = case.measured.count
+    result = case.result
     if not count.written:
         return "No line was written."
 
-    if not _is_incomplete(count) and not measured.proof.happened:
+    if not count.is_incomplete and not case.measured.proof.happened:
         return "The scenario did not happen as planned, so it proves nothing."
 
-    # A cut line is a loss whatever else happened.
-    if count.cut or not _is_incomplete(count):
-        return ""
+    # A truncated line is a loss whatever else happened.
+    if count.cut or not count.is_incomplete:
+        return None
 
     if count.still_arriving and not count.stuck:
         return (
@@ -296,16 +211,23 @@ def _find_doubt(scenario: PlannedScenario, result: ScenarioResult, measured: Shi
         )
 
     # A lack of CPU explains lines that are not sent yet, and files that were not read in time.
-    may_have_been_too_slow = scenario.needs_speed and not result.steps_had_spare_cpu
+    may_have_been_too_slow = case.scenario.needs_speed and not result.steps_had_spare_cpu
     if result.saturation and (not count.lost or may_have_been_too_slow):
         return "The shipper may only have lacked CPU: test fewer shippers at once."
-    return ""
+    return None
 
 
-def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[str]:
-    """Yield what a reader must know about filters, pauses and outputs to rely on the count."""
+def _count_notes(case: _Case) -> Iterator[str]:
+    """Yield what a reader must know to interpret the count of lines."""
+    measured = case.measured
     count = measured.count
-    if shipper.filters and count.lost:
+
+    if measured.proof.harm:
+        yield measured.proof.evidence
+    if doubt := _find_doubt(case):
+        yield doubt
+
+    if case.shipper.filters and count.lost:
         yield (
             "The config's filters do not explain this: the lab excuses only a sampler's share, "
             "and what is written above a rate limit."
@@ -313,13 +235,12 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
 
     pause_s = measured.longer_pause_s
     if pause_s and (count.lost or count.never_arrived):
-        wait_s = pause_s + 15  # The shipper also needs time to reconnect after its pause.
         yield (
             f"It may pause {pause_s:,.0f} s between retries, so some lines may still come; "
-            f"--wait {wait_s:.0f} covers that."
+            f"--wait {pause_s + RECONNECT_S:.0f} covers that."
         )
 
-    joined = max(output.joined for output in (count, *measured.outputs.values()))
+    joined = max(output.joined for output in measured.all_counts)
     if joined:
         yield (
             f"{pluralize(joined, 'line')} arrived appended to the line before, "
@@ -332,16 +253,20 @@ def _count_notes(shipper: PlannedShipper, measured: ShipperOutcome) -> Iterator[
             "If it is meant for other pods, make the writers match those."
         )
 
+    if case.excess_duplicates:
+        duplicates = pluralize(case.duplicates, "duplicate")
+        yield f"There were {duplicates}, and the limit is {case.test.plan.duplicates_max:,}."
 
-def _cause_notes(
-    scenario: PlannedScenario, result: ScenarioResult, measured: ShipperOutcome, *, is_loss: bool
-) -> Iterator[str]:
-    if is_loss and scenario.worst_case:
-        yield f"This is a worst case. {scenario.worst_case}"
-    if is_loss and not measured.proof.happened:
+
+def _cause_notes(case: _Case) -> Iterator[str]:
+    """Yield the circumstances that may have caused a loss."""
+    measured = case.measured
+    if case.is_loss and case.scenario.worst_case:
+        yield f"This is a worst case. {case.scenario.worst_case}"
+    if case.is_loss and not measured.proof.happened:
         yield "The scenario did not happen as planned, so the loss may have another cause."
-    if result.saturation and _is_incomplete(measured.count):
-        yield _as_sentence(result.saturation)
+    if case.result.saturation and measured.count.is_incomplete:
+        yield _as_sentence(case.result.saturation)
 
     if measured.oom_killed:
         yield (

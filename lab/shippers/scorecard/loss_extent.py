@@ -1,7 +1,7 @@
 """Restates a loss in terms that hold outside the lab, such as `2 s of logs at each update`.
 
 The percentage of lost lines depends on the length of the scenario. The missing lines are therefore
-divided by the rate at which the pods wrote, and related to the event or outage that caused them.
+divided by the rate at which the pods wrote: 100 missing lines at 50 lines a second are 2 s of logs.
 A *gap* is a run of consecutive missing lines.
 """
 
@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 from statistics import median
+from typing import NamedTuple
 
 from lab.shippers.results import Count, LinesSample, PlannedScenario, ShipperTest
 
@@ -29,6 +30,8 @@ OLDEST_SHARE_MIN = 0.9
 """The shipper has dropped its oldest lines if one early gap holds this share of the loss."""
 IN_FLIGHT_S_MAX = 5.0
 """That gap may begin this late, because the socket of a frozen server takes the first lines."""
+AGE_STEP_S = 10
+"""The age at which a shipper drops its lines is rounded to a multiple of this."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,11 +52,20 @@ class _Loss:
         return f"{self.lost_s:.0f} s of logs" if self.lost_s >= 1 else "under 1 s of logs"
 
 
+class _Outage(NamedTuple):
+    begin_s: float
+    end_s: float
+
+
 def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -> str:
     """Return the phrase for a loss, or "" if the number of lines is all that can be said."""
-    lines_per_s = _lines_per_s(test.lines.get(planned.name, ()))
+    if count.stuck or count.cut or not count.missing:
+        return ""
+
+    # Lines that the config filters out on purpose are never missing, so they lower the rate.
+    lines_per_s = _median_lines_per_s(test.lines.get(planned.name, ()))
     kept_per_s = lines_per_s * (1 - count.filtered / max(1, count.written))
-    if count.stuck or count.cut or not count.missing or not kept_per_s:
+    if not kept_per_s:
         return ""
 
     loss = _Loss(
@@ -63,10 +75,10 @@ def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -
     )
 
     scenario = planned.original
-    if scenario in _EVENT_PHRASES:
+    if event := _EVENT_PHRASES.get(scenario):
         if loss.is_of_oldest_lines and scenario.endswith("-in-outage"):
-            return f"all that it held {_EVENT_PHRASES[scenario]}"
-        return f"{loss.amount} {_EVENT_PHRASES[scenario]}"
+            return f"all that it held {event}"
+        return f"{loss.amount} {event}"
 
     # The pods of these steps write at another rate, so their lines cannot be turned into seconds.
     adds_pods = "delete-pods" in planned.steps or "run-short-lived-pods" in planned.steps
@@ -77,6 +89,7 @@ def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -
 
 
 def _describe_loss_of_deleted_pods(planned: PlannedScenario, count: Count) -> str:
+    # The longest gap is in the lines of the pod that stays, so it is not of the deleted pods.
     written = planned.steps.count("delete-pods") * DELETED_LINES
     missing_outside_gap = count.missing - count.longest_gap
     if written > 0 and missing_outside_gap == written:
@@ -85,13 +98,14 @@ def _describe_loss_of_deleted_pods(planned: PlannedScenario, count: Count) -> st
 
 
 def _describe_loss_in_outages(test: ShipperTest, planned: PlannedScenario, loss: _Loss) -> str:
+    # An outage is a mark with an end. Scenarios that share one may begin in the middle of it.
     began_s = test.results[planned.name].began_s
-    marks = [mark for mark in test.marks if planned.name in mark.scenarios]
-    outages = [(max(mark.at_s, began_s), mark.until_s) for mark in marks if mark.until_s]
+    marks = test.marks_of(planned.name)
+    outages = [_Outage(max(mark.at_s, began_s), mark.until_s) for mark in marks if mark.until_s]
     if not outages:
         return ""
 
-    total_s = sum(until_s - from_s for from_s, until_s in outages)
+    total_s = sum(outage.end_s - outage.begin_s for outage in outages)
     if len(outages) > 1:
         return f"{loss.amount} in {len(outages)} outages of {total_s:.0f} s in all"
 
@@ -99,14 +113,13 @@ def _describe_loss_in_outages(test: ShipperTest, planned: PlannedScenario, loss:
     only_rejects = planned.steps == ("reject-requests",)
     if (is_plain_outage or only_rejects) and loss.is_of_oldest_lines:
         # The first line after the gap is the oldest that the shipper kept until the outage ended.
-        _, until_s = outages[0]
-        kept_age_s = until_s - began_s - loss.before_gap_s - loss.gap_s
-        if kept_age_s >= 10:  # The age is rounded to tens of seconds.
-            return f"what is older than about {round(kept_age_s, -1):.0f} s"
+        kept_age_s = outages[0].end_s - began_s - loss.before_gap_s - loss.gap_s
+        if kept_age_s >= AGE_STEP_S:
+            return f"what is older than about {AGE_STEP_S * round(kept_age_s / AGE_STEP_S)} s"
     return f"{loss.amount} in an outage of {total_s:.0f} s"
 
 
-def _lines_per_s(samples: Sequence[LinesSample]) -> float:
+def _median_lines_per_s(samples: Sequence[LinesSample]) -> float:
     """Return the median rate while the pods wrote, or 0 if they never did."""
     rates = []
     for before, after in pairwise(samples):

@@ -11,10 +11,20 @@ from lab.core.formatting import NBSP, join_with_and
 from lab.report.markdown import table_row
 from lab.shippers.results import Plan
 from lab.shippers.scorecard import wording
-from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.shippers.scorecard.next_steps import fix_commands
+from lab.shippers.scorecard.verdicts import (
+    ScenarioVerdict,
+    Scorecard,
+    ShipperVerdict,
+    rows_by_scenario,
+)
 
-_MARKUP = re.compile(r"[\\`*\[\]|~$]|(?<![^\W_])_|_(?![^\W_])")
-"""This matches what Markdown would interpret. An underscore inside a word is harmless."""
+_MARKUP = re.compile(
+    r"[\\`*\[\]|~$]"  # Markdown interprets these characters,
+    r"|(?<![^\W_])_"  # an underscore without a letter or digit before it,
+    r"|_(?![^\W_])"  # and one without a letter or digit after it. So snake_case is harmless.
+)
+_CODE_OR_PROSE = re.compile(r"(?P<code>`[^`]+`)|[^`]+|`")
 _ENTITIES = {
     "&": "&amp;",
     "<": "&lt;",
@@ -42,9 +52,9 @@ def render_markdown(plan: Plan, card: Scorecard, folder: Path) -> str:
             untested = escape(" ".join(planned.untested))
             lines += ["", f"Not tested in {escape(planned.name)}: {untested}"]
 
-    fix_commands = wording.fix_commands(plan, card, folder)
+    commands = fix_commands(plan, card, folder)
     for shipper in card.shippers:
-        details = list(_detail_lines(shipper, fix_commands.get(shipper.name, "")))
+        details = list(_detail_lines(shipper, commands.get(shipper.name)))
         if details:
             summary = f"{_escape_html(shipper.name)}: what happened, and what to change"
             lines += ["", f"<details><summary>{summary}</summary>", "", *details, "", "</details>"]
@@ -68,8 +78,8 @@ def scenario_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
     yield table_row("scenario", *(escape(shipper.name) for shipper in shippers))
     yield "|---" * (len(shippers) + 1) + "|"
 
-    for verdicts in zip(*(shipper.scenarios for shipper in shippers), strict=True):
-        yield table_row(escape(verdicts[0].scenario), *map(_scenario_cell, verdicts))
+    for scenario, verdicts in rows_by_scenario(shippers):
+        yield table_row(escape(scenario), *map(_scenario_cell, verdicts))
 
 
 def cost_rows(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
@@ -111,9 +121,9 @@ def _admitted_cell(shipper: ShipperVerdict) -> str:
     return text
 
 
-def _detail_lines(shipper: ShipperVerdict, fix_command: str) -> Iterator[str]:
+def _detail_lines(shipper: ShipperVerdict, fix_command: str | None) -> Iterator[str]:
     for verdict in shipper.scenarios:
-        if verdict.count and (verdict.outcome != "passed" or verdict.notes):
+        if verdict.needs_explanation:
             explanation = escape(" ".join(wording.explain(verdict)))
             yield f"- **{escape(verdict.scenario)}** ({verdict.outcome}): {explanation}"
 
@@ -129,17 +139,17 @@ def _detail_lines(shipper: ShipperVerdict, fix_command: str) -> Iterator[str]:
 
 
 def escape(text: str) -> str:
-    """Escape text for Markdown, as one line. The result is not safe at the start of a line."""
+    r"""Escape text for Markdown, as one line: `*.log` becomes `\*.log`.
+
+    The result is not safe at the start of a line.
+    """
     return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
 
 
 def with_code(text: str) -> str:
     """Escape the text, but keep the parts between backticks as code. Not for use in a table."""
-    pieces = []
-    for place, part in enumerate(re.split("(`[^`]+`)", text)):
-        is_code = place % 2 == 1  # The split puts each match between two other parts.
-        pieces.append(_on_one_line(part) if is_code else escape(part))
-    return "".join(pieces)
+    parts = _CODE_OR_PROSE.finditer(text)
+    return "".join(_on_one_line(part[0]) if part["code"] else escape(part[0]) for part in parts)
 
 
 def code_block(text: str, language: str = "") -> list[str]:
@@ -155,4 +165,6 @@ def _escape_html(text: str) -> str:
 
 
 def _on_one_line(text: str) -> str:
-    return "".join(char if char.isprintable() or char == NBSP else " " for char in text)
+    """Replace line breaks and other unprintable characters by spaces."""
+    unprintable = {char for char in text if not char.isprintable()} - {NBSP}
+    return "".join(" " if char in unprintable else char for char in text)

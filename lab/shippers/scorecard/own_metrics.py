@@ -10,8 +10,8 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.result import VerdictPart
-from lab.shippers.metrics import METRICS, series_selector
-from lab.shippers.results import PlannedShipper, Scrape
+from lab.shippers.metrics import METRICS, ProgramMetrics, series_selector
+from lab.shippers.results import PlannedShipper, Scrape, ShipperTest
 
 ADMITTED_SHARE_MIN = 0.5
 """Counters need only show this share of a loss, because they also count other pods' lines."""
@@ -28,31 +28,45 @@ class MetricsAnswer(VerdictPart):
 
 
 def check_own_metrics(
-    shipper: PlannedShipper, scrapes: Sequence[Scrape], missing: int
+    test: ShipperTest, shipper: PlannedShipper, scenario: str, missing: int
 ) -> MetricsAnswer:
-    """Compare the scrapes of one shipper in one scenario with the lines that went missing there."""
+    """Compare a shipper's metrics in one scenario with the lines that went missing there."""
     metrics = METRICS.get(shipper.program)
     if metrics is None:
         sentence = "The lab cannot read the metrics of this program."
         return MetricsAnswer(admitted="unknown", sentence=sentence)
     if not shipper.has_metrics:
         return MetricsAnswer(admitted="no", sentence="No: the config does not turn its metrics on.")
+
+    in_scenario = [scrape for scrape in test.scrapes if scrape.scenario == scenario]
+    scrapes = [scrape for scrape in in_scenario if scrape.shipper == shipper.name]
     if len(scrapes) < 2:  # A rise needs two readings.
         sentence = "Its metrics did not answer at the pod's address."
         return MetricsAnswer(admitted="unknown", sentence=sentence)
 
-    rises = {name: _increase(scrapes, name) for name in (*metrics.losses, *metrics.warnings)}
-    risen_losses = [name for name in metrics.losses if rises[name]]
-    if risen_losses:
-        counter = max(risen_losses, key=lambda name: rises[name])
-        is_covered = sum(rises[name] for name in metrics.losses) >= ADMITTED_SHARE_MIN * missing
-        admitted: Literal["yes", "partly"] = "yes" if is_covered else "partly"
-        sentence = f"{admitted.title()}: {counter} rose by {rises[counter]:,.0f}. Alert on it."
-        return MetricsAnswer(admitted=admitted, sentence=sentence, alert_on=counter)
+    return _check_losses(metrics, scrapes, missing) or _check_warnings(metrics, scrapes)
 
+
+def _check_losses(
+    metrics: ProgramMetrics, scrapes: Sequence[Scrape], missing: int
+) -> MetricsAnswer | None:
+    """Name the counter of dropped lines that rose most, or return None if none rose."""
+    rises = {name: _increase(scrapes, name) for name in metrics.losses}
+    risen = [name for name in rises if rises[name]]
+    if not risen:
+        return None
+
+    counter = max(risen, key=lambda name: rises[name])
+    advice = f"{counter} rose by {rises[counter]:,.0f}. Alert on it."
+    if sum(rises.values()) >= ADMITTED_SHARE_MIN * missing:
+        return MetricsAnswer(admitted="yes", sentence=f"Yes: {advice}", alert_on=counter)
+    return MetricsAnswer(admitted="partly", sentence=f"Partly: {advice}", alert_on=counter)
+
+
+def _check_warnings(metrics: ProgramMetrics, scrapes: Sequence[Scrape]) -> MetricsAnswer:
     for warning in metrics.warnings:
-        if rises[warning]:
-            rise = f"{series_selector(warning)} rose by {rises[warning]:,.0f}"
+        if increase := _increase(scrapes, warning):
+            rise = f"{series_selector(warning)} rose by {increase:,.0f}"
             sentence = f"No metric counted a lost line. {rise}, so alert on that as a warning."
             return MetricsAnswer(admitted="no", sentence=sentence, alert_on=warning)
 
@@ -61,8 +75,10 @@ def check_own_metrics(
 
 
 def _increase(scrapes: Sequence[Scrape], name: str) -> float:
-    """Return how far a metric rose above its first value, across restarts of the shipper."""
-    # A counter starts at 0 in every later process, so the peaks of the processes add up.
+    """Return how far a metric rose above its first value, across restarts of the shipper.
+
+    A counter starts at 0 in each new process: the values 10, 15, a restart, and 4 give 9.
+    """
     peaks: dict[str, float] = {}
     for scrape in scrapes:
         peaks[scrape.process] = max(peaks.get(scrape.process, 0.0), scrape.values.get(name, 0.0))

@@ -5,10 +5,10 @@ The page has the scorecard, and a chart for each scenario with its written and a
 
 import itertools
 import math
-import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
+from zlib import crc32
 
 from lab.core.formatting import format_minutes_seconds
 from lab.history.history import History, Sample
@@ -18,12 +18,9 @@ from lab.report.run import chain
 from lab.shippers.results import LinesSample, PlannedScenario, ShipperTest
 from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.history import shipper_test_of
-from lab.shippers.scorecard.judge import (
-    ScenarioVerdict,
-    Scorecard,
-    ShipperVerdict,
-    judge_shipper_test,
-)
+from lab.shippers.scorecard.judge import judge_shipper_test
+from lab.shippers.scorecard.next_steps import fix_commands
+from lab.shippers.scorecard.verdicts import Scorecard, ShipperVerdict
 from lab.shippers.template import render_template
 
 TIME_AXIS_LABEL = "seconds since the first line"
@@ -32,31 +29,55 @@ LIVE_AXIS_STEP_S = 120
 CHART_HEIGHT_PX = 150
 
 
+class TableCell(NamedTuple):
+    """Holds one shipper's result in one scenario. `state` is the cell's CSS class."""
+
+    state: str
+    text: str
+    detail: str = ""
+
+
+class TableRow(NamedTuple):
+    """Holds a scenario, the address of its chart if it has one, and a cell for each shipper."""
+
+    scenario: PlannedScenario
+    link: str
+    cells: list[TableCell]
+
+
 def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> str:
     """Return the report of the finished test in `folder`. The same test gives the same bytes."""
-    fix_commands = wording.fix_commands(test.plan, card, folder)
-    page, _ = _render(test, card, None, fix_commands)
-    return page
+    return render_template(
+        "scorecard.html.j2",
+        live=None,
+        rows=scorecard_rows(test, card.shippers),
+        fix_commands=fix_commands(test.plan, card, folder),
+        **_shared_context(test, card, _time_axis(test)),
+    )
 
 
 def render_live_scorecard(history: History, label: str, version: str) -> tuple[str, str]:
     """Return the page of a test in progress, and the parts that a browser replaces in place."""
     test = shipper_test_of(history)
-    return _render(test, judge_shipper_test(test), {"label": label, "version": version}, {})
+    card = judge_shipper_test(test)
+    axis = _time_axis(test, step_s=LIVE_AXIS_STEP_S)
+    context = _shared_context(test, card, axis)
+
+    # The browser rebuilds the whole page when this checksum changes.
+    layout = (test.plan.started_utc, axis, [panel.id for panel, _, _ in context["charts"]])
+    context["live"] = {"label": label, "version": version, "layout": crc32(repr(layout).encode())}
+    context["rows"] = scorecard_rows(test, card.shippers, is_live=True)
+
+    page = render_template("scorecard.html.j2", **context)
+    return page, render_template("scorecard_live_parts.html.j2", **context)
 
 
-def _render(
-    test: ShipperTest, card: Scorecard, live: dict[str, Any] | None, fix_commands: Mapping[str, str]
-) -> tuple[str, str]:
-    """Return the page, and the parts that a browser replaces while the test runs.
-
-    `live` has the label and version of a running test. If it is None, the parts are empty.
-    """
-    is_live = live is not None
-    axis = _time_axis(test, is_live=is_live)
+def _shared_context(test: ShipperTest, card: Scorecard, axis: chain.TimeAxis) -> dict[str, Any]:
+    """Return the template variables that the finished and the live page have in common."""
     scenarios = [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]
     panels = [_scenario_panel(test, scenario) for scenario in scenarios]
 
+    # The page's script draws the charts from `chart_data`, and the template writes their captions.
     chart_data = chain.chart_data(axis, TIME_AXIS_LABEL, [], panels)
     charts = []
     for scenario, panel, chart in zip(scenarios, panels, chart_data["panels"], strict=True):
@@ -64,35 +85,27 @@ def _render(
         chart.update(height=CHART_HEIGHT_PX, marks=marks)
         charts.append((panel, [_legend_row(line) for line in panel.lines], marks))
 
-    if live:
-        # The browser rebuilds the whole page when this checksum changes.
-        layout = (test.plan.started_utc, axis, [panel.id for panel in panels])
-        live = {**live, "layout": zlib.crc32(repr(layout).encode())}
-
     rounds = _round_spans(test, axis)
-    context = {
-        "live": live,
+    return {
         "test": test,
         "card": card,
         "wording": wording,
-        "fix_commands": fix_commands,
         "elapsed": format_minutes_seconds(test.end_s),
-        "rows": scorecard_rows(test, card.shippers, is_live=is_live),
         "ruler": {"clock": TIME_AXIS_LABEL, "shades": [], "ticks": axis.ticks(), "phases": rounds},
         "charts": charts,
+        "chart_data": chart_data,
         "note_headings": {"untested": "Not tested", **DEPLOYMENT_NOTE_HEADINGS},
     }
-    parts = render_template("scorecard_live_parts.html.j2", None, **context) if live else ""
-    return render_template("scorecard.html.j2", chart_data, **context), parts
 
 
-def _time_axis(test: ShipperTest, *, is_live: bool) -> chain.TimeAxis:
+def _time_axis(test: ShipperTest, step_s: int | None = None) -> chain.TimeAxis:
+    """Return an axis over all samples. Its length is rounded up to a multiple of `step_s`."""
     begin_s = min((samples[0].at_s for samples in test.lines.values()), default=0.0)
     end_s = max((samples[-1].at_s for samples in test.lines.values()), default=0.0)
 
     length_s = max(end_s - begin_s, 1.0)
-    if is_live:
-        length_s = LIVE_AXIS_STEP_S * math.ceil(length_s / LIVE_AXIS_STEP_S)
+    if step_s is not None:
+        length_s = step_s * math.ceil(length_s / step_s)
     return chain.TimeAxis(begin_s, begin_s + length_s, begin_s)
 
 
@@ -121,9 +134,9 @@ def _scenario_panel(test: ShipperTest, scenario: PlannedScenario) -> Panel:
     written = [Sample(sample.at_s, sample.written) for sample in samples]
     lines.append(ChartLine("written", "ink", written, "dash"))
 
-    place = test.plan.scenarios.index(scenario)
+    index = test.plan.scenarios.index(scenario)
     caption = f"{scenario.title}." if scenario.title else ""
-    return Panel(f"scenario-{place}", scenario.name, "lines", lines, caption)
+    return Panel(f"scenario-{index}", scenario.name, "lines", lines, caption)
 
 
 def _legend_row(line: ChartLine) -> dict[str, str]:
@@ -133,10 +146,7 @@ def _legend_row(line: ChartLine) -> dict[str, str]:
 
 def _chart_marks(test: ShipperTest, scenario: str, axis: chain.TimeAxis) -> list[dict[str, Any]]:
     marks = []
-    for mark in test.marks:
-        if scenario not in mark.scenarios:
-            continue
-
+    for mark in test.marks_of(scenario):
         until_s = mark.until_s
         if not until_s:
             # A period that has not ended lasts until the latest event. A moment has no length.
@@ -151,35 +161,27 @@ def scorecard_rows(
     *,
     is_live: bool = False,
     charts_page: str = "",
-) -> list[dict[str, Any]]:
-    """Return a table row for each scenario, with a cell for each shipper.
-
-    `charts_page` is the address of the page with the scenarios' charts, if that is another page.
-    """
+) -> list[TableRow]:
+    """Return the scorecard's table. `charts_page` is the address of another page with charts."""
     rows = []
-    for place, scenario in enumerate(test.plan.scenarios):
-        link = f"{charts_page}#panel-scenario-{place}" if scenario.name in test.lines else ""
+    for index, scenario in enumerate(test.plan.scenarios):
         samples = test.lines.get(scenario.name, ())
-        cells = [
-            _cell(shipper.name, shipper.scenarios[place], samples, is_live=is_live)
-            for shipper in shippers
-        ]
-        rows.append({"scenario": scenario, "link": link, "cells": cells})
+        link = f"{charts_page}#panel-scenario-{index}" if samples else ""
+
+        cells = []
+        for shipper in shippers:
+            verdict = shipper.scenarios[index]
+            if is_live and verdict.count is None and verdict.outcome != "skipped":
+                cells.append(_progress_cell(shipper.name, samples))
+            else:
+                text = wording.short_result(verdict)
+                cells.append(TableCell(verdict.outcome, text, wording.cell_detail(verdict)))
+        rows.append(TableRow(scenario, link, cells))
     return rows
 
 
-def _cell(
-    shipper: str, verdict: ScenarioVerdict, samples: Sequence[LinesSample], *, is_live: bool
-) -> dict[str, str]:
-    is_pending = is_live and verdict.count is None and verdict.outcome != "skipped"
-    if not is_pending:
-        text = wording.short_result(verdict)
-        detail = wording.cell_detail(verdict)
-        return {"shipper": shipper, "state": verdict.outcome, "text": text, "detail": detail}
-
+def _progress_cell(shipper: str, samples: Sequence[LinesSample]) -> TableCell:
     if not samples:
-        return {"shipper": shipper, "state": "waiting", "text": "not started", "detail": ""}
-
+        return TableCell("waiting", "not started")
     latest = samples[-1]
-    progress = f"{latest.arrived.get(shipper, 0):,} of {latest.written:,} arrived"
-    return {"shipper": shipper, "state": "running", "text": progress, "detail": ""}
+    return TableCell("running", f"{latest.arrived.get(shipper, 0):,} of {latest.written:,} arrived")

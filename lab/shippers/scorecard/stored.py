@@ -20,11 +20,13 @@ from lab.shippers.results import PLAN_EVENT, ShipperTest
 from lab.shippers.scorecard import diff, overview
 from lab.shippers.scorecard.exports import export_csv, export_junit
 from lab.shippers.scorecard.history import read_shipper_test
-from lab.shippers.scorecard.judge import Scorecard, judge_shipper_test
+from lab.shippers.scorecard.judge import judge_shipper_test
 from lab.shippers.scorecard.markdown import render_markdown
+from lab.shippers.scorecard.next_steps import SHORTEST_FILE, next_steps, option_hints
 from lab.shippers.scorecard.page import render_live_scorecard, render_scorecard_page
-from lab.shippers.scorecard.terminal import plain_text, scorecard_lines
-from lab.shippers.scorecard.wording import SHORTEST_FILE
+from lab.shippers.scorecard.styles import BLANK_LINE, plain_text
+from lab.shippers.scorecard.terminal import scorecard_lines
+from lab.shippers.scorecard.verdicts import Scorecard
 
 LINES_KEPT_FREE = 3
 """The screen has an empty line above the result, and `lab example` adds two commands below it."""
@@ -68,10 +70,10 @@ class JudgedShipperTest(StoredResult):
             verdict_text = (folder / "verdict.json").read_text(encoding="utf-8")
             outcome = Scorecard.model_validate_json(verdict_text).outcome
         except (OSError, ValueError):
-            return Listing(cls.title)
+            return Listing(cls.title)  # The test has not been judged, or its verdict is damaged.
 
-        shown = "passed with accepted losses" if outcome == "accepted" else outcome
-        return Listing(cls.title, shown, _CSS_CLASSES.get(outcome, "unknown"))
+        label = "passed with accepted losses" if outcome == "accepted" else outcome
+        return Listing(cls.title, label, _CSS_CLASSES.get(outcome, "unknown"))
 
     @property
     def exit_code(self) -> int:
@@ -113,24 +115,25 @@ class JudgedShipperTest(StoredResult):
         if console.verbose:
             lines = list(scorecard_lines(self.scorecard))
         else:
-            lines = [[], *overview.overview_lines(self.scorecard, room, console.columns)]
-        for pieces in lines:
-            console.styled_line(pieces)
+            lines = [BLANK_LINE, *overview.overview_lines(self.scorecard, room, console.columns)]
+        for line in lines:
+            console.styled_line(line)
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console))
 
     def _closing_lines(self, console: LabConsole) -> list[str]:
+        """Return the end of the screen: where the files are, and which commands to try next."""
         columns = console.columns
         card = self.scorecard
-        steps = overview.next_steps(self.test.plan, card, self.folder, verbose=console.verbose)
+        steps = next_steps(self.test.plan, card, self.folder, verbose=console.verbose)
 
         notes = [
             f"report: {self.report}",
             f"for CI: junit.xml, summary.md and verdict.json in {self.folder}",
-            *overview.option_hints(card, self.folder),
+            *option_hints(card, self.folder),
         ]
-        note_lines = screen.wrap("\n".join(notes), 2, columns)
+        note_lines = screen.wrap("\n".join(notes), columns=columns)
         return ["", *note_lines, *screen.next_steps(*steps, columns=columns)]
 
     def _as_side(self, letter: str) -> diff.ComparedTest:

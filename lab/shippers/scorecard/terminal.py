@@ -1,107 +1,115 @@
-"""Lays out the whole scorecard for a terminal, as `--verbose` prints it. `overview` is shorter."""
+"""Lays out the whole result of a shipper test for a terminal, as `--verbose` prints it.
+
+Each log shipper gets a table with a row for each scenario that it was tested in:
+
+    Scorecard of fluent-bit (manifests)
+      ok   control         no loss
+      FAIL rolling-update  425 lost (22 %)  loses 9 s of logs at each update; no metric counts it
+"""
 
 from collections.abc import Iterator
 
 from lab.core.formatting import join_with_and
-from lab.shippers.scorecard import wording
-from lab.shippers.scorecard.cost import CostVerdict
-from lab.shippers.scorecard.judge import Scorecard, ShipperVerdict
-
-StyledLine = list[tuple[str, str]]
-"""A line is a list of texts with their Rich styles: `[("ok ", "green"), ("control", "")]`."""
-STYLES = {
-    "failed": "bold red",
-    "unknown": "yellow",
-    "accepted": "yellow",
-    "passed": "green",
-    "skipped": "dim",
-}
-MARKS = {"failed": "FAIL", "unknown": "?", "accepted": "LOSS", "passed": "ok", "skipped": "-"}
+from lab.shippers.scorecard import styles, wording
+from lab.shippers.scorecard.advice import Advice
+from lab.shippers.scorecard.styles import BLANK_LINE, STYLES, StyledLine, StyledText, styled_line
+from lab.shippers.scorecard.verdicts import ScenarioVerdict, Scorecard, ShipperVerdict
 
 
 def scorecard_lines(card: Scorecard) -> Iterator[StyledLine]:
-    """Yield the details and the advice first, so that the tables and the verdict stay in view."""
+    """Yield the explanations and the advice first, so that the tables and verdict stay in view."""
     for shipper in card.shippers:
-        yield from _detail_lines(shipper)
-        yield from _advice_lines(shipper)
+        for verdict in shipper.scenarios:
+            if verdict.needs_explanation:
+                yield from _explanation_lines(shipper.name, verdict)
+        for advice in shipper.advice:
+            yield from _advice_lines(shipper.name, advice)
 
     for shipper in card.shippers:
-        yield []
-        yield from _table_lines(shipper)
-        yield from cost_lines(shipper, "Cost on one node")
+        yield from _table_heading(shipper)
+        yield from _table_rows(shipper)
+        yield from cost_lines(shipper, heading="Cost on one node")
 
-    yield []
-    for sentence in wording.remarks(card):
-        yield [(sentence, "")]
-    if card.exploration:
-        for line in card.exploration.shortest.splitlines():
-            yield [(f"    {line}", "cyan")]
+    yield from _conclusion_lines(card)
 
-    title = wording.OUTCOME_TITLES[card.outcome]
-    yield [(f"{title}: ", STYLES[card.outcome]), (wording.summarize(card), "")]
+
+def _explanation_lines(shipper_name: str, verdict: ScenarioVerdict) -> Iterator[StyledLine]:
+    """Yield a paragraph that says where the lines of one scenario went."""
+    heading = StyledText(f"{shipper_name}, {verdict.scenario}: ", "bold")
+    outcome = StyledText(verdict.outcome, STYLES[verdict.outcome])
+
+    yield BLANK_LINE
+    yield [heading, outcome]
+    for sentence in wording.explain(verdict):
+        yield styled_line(f"  {sentence}")
+
+
+def _advice_lines(shipper_name: str, advice: Advice) -> Iterator[StyledLine]:
+    """Yield a paragraph with one cause of loss, and the settings that prevent it."""
+    scenarios = join_with_and(advice.scenarios)
+
+    yield BLANK_LINE
+    yield styled_line(f"What to change in {shipper_name} for {scenarios}", "bold")
+    yield styled_line(f"  {advice.cause}")
+    yield styled_line(f"  {advice.instruction}")
+    for setting in advice.lines.splitlines():
+        yield styled_line(f"      {setting}", "cyan")
+    if advice.note:
+        yield styled_line(f"  {advice.note}")
+
+
+def _table_heading(shipper: ShipperVerdict) -> Iterator[StyledLine]:
+    title = StyledText(f"Scorecard of {shipper.name}", "bold")
+    input_kind = StyledText(f" ({shipper.kind})", "dim")
+
+    yield BLANK_LINE
+    yield [title, input_kind]
+    for server in shipper.servers:
+        yield styled_line(f"  Server: {server}", "dim")
+
+
+def _table_rows(shipper: ShipperVerdict) -> Iterator[StyledLine]:
+    verdicts = shipper.scenarios
+    name_width = max((len(verdict.scenario) for verdict in verdicts), default=0)
+    result_width = max((len(wording.short_result(verdict)) for verdict in verdicts), default=0)
+
+    for verdict in verdicts:
+        style = STYLES[verdict.outcome]
+        result = wording.short_result(verdict)
+        row = [
+            StyledText(styles.mark_column(styles.MARKS[verdict.outcome]), style),
+            StyledText(verdict.scenario.ljust(name_width) + "  "),
+            StyledText(result, style),
+        ]
+
+        # The padding goes with the detail, so that a row without one has no trailing spaces.
+        if detail := wording.cell_detail(verdict):
+            padding = " " * (result_width - len(result))
+            row.append(StyledText(f"{padding}  {detail}", "dim"))
+        yield row
 
 
 def cost_lines(shipper: ShipperVerdict, heading: str) -> Iterator[StyledLine]:
-    """Yield the figures of a shipper's cost, or nothing if they were not measured."""
-    if shipper.cost:
-        yield [(heading, "bold")]
+    """Yield the memory, disk and CPU that a shipper used, or nothing if they were not measured."""
+    if not shipper.cost:
+        return
 
-    width = max(map(len, wording.COST_TITLES.values()))
+    yield styled_line(heading, "bold")
+    title_width = max(map(len, wording.COST_TITLES.values()))
     for cost in shipper.cost:
-        title = wording.COST_TITLES[cost.name].ljust(width)
-        yield [(f"  {cost_mark(cost):<5}", STYLES[cost.outcome]), (f"{title}  {cost.text}", "")]
+        mark = StyledText(styles.mark_column(styles.cost_mark(cost)), STYLES[cost.outcome])
+        title = wording.COST_TITLES[cost.name].ljust(title_width)
+        yield [mark, StyledText(f"{title}  {cost.text}")]
 
 
-def plain_text(line: StyledLine) -> str:
-    """Return a line without its styles."""
-    return "".join(text for text, _ in line)
+def _conclusion_lines(card: Scorecard) -> Iterator[StyledLine]:
+    """Yield the remarks, the scenario file that `--explore` has found, and the verdict."""
+    yield BLANK_LINE
+    for sentence in wording.remarks(card):
+        yield styled_line(sentence)
+    if card.exploration:
+        for yaml_line in card.exploration.shortest.splitlines():
+            yield styled_line(f"    {yaml_line}", "cyan")
 
-
-def cost_mark(cost: CostVerdict) -> str:
-    """Return a cost's mark, or "" if it has no limit. Duplicates are marked in the scenarios."""
-    if cost.limit is None or cost.name == "duplicates":
-        return ""
-    return MARKS[cost.outcome]
-
-
-def _table_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
-    yield [(f"Scorecard of {shipper.name}", "bold"), (f" ({shipper.kind})", "dim")]
-    for server in shipper.servers:
-        yield [(f"  Server: {server}", "dim")]
-
-    results = [wording.short_result(verdict) for verdict in shipper.scenarios]
-    name_width = max((len(verdict.scenario) for verdict in shipper.scenarios), default=0)
-    result_width = max(map(len, results), default=0)
-
-    for verdict, result in zip(shipper.scenarios, results, strict=True):
-        detail = wording.cell_detail(verdict)
-        if detail:
-            padding = " " * (result_width - len(result))
-            detail = f"{padding}  {detail}"
-
-        style = STYLES[verdict.outcome]
-        mark = f"  {MARKS[verdict.outcome]:<5}"
-        name = verdict.scenario.ljust(name_width)
-        yield [(mark, style), (f"{name}  ", ""), (result, style), (detail, "dim")]
-
-
-def _detail_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
-    for verdict in shipper.scenarios:
-        if verdict.count and (verdict.outcome != "passed" or verdict.notes):
-            heading = f"{shipper.name}, {verdict.scenario}: "
-            yield []
-            yield [(heading, "bold"), (verdict.outcome, STYLES[verdict.outcome])]
-            for sentence in wording.explain(verdict):
-                yield [(f"  {sentence}", "")]
-
-
-def _advice_lines(shipper: ShipperVerdict) -> Iterator[StyledLine]:
-    for advice in shipper.advice:
-        yield []
-        yield [(f"What to change in {shipper.name} for {join_with_and(advice.scenarios)}", "bold")]
-        yield [(f"  {advice.cause}", "")]
-        yield [(f"  {advice.instruction}", "")]
-        for line in advice.lines.splitlines():
-            yield [(f"      {line}", "cyan")]
-        if advice.note:
-            yield [(f"  {advice.note}", "")]
+    title = StyledText(f"{wording.OUTCOME_TITLES[card.outcome]}: ", STYLES[card.outcome])
+    yield [title, StyledText(wording.summarize(card))]

@@ -4,15 +4,11 @@ The functions go from the whole test, through one shipper, down to one scenario.
 *stuck* if it has stopped sending, and *harm* is damage other than a loss, such as a blocked output.
 """
 
-import os
-import shlex
 from collections.abc import Iterator, Sequence
-from pathlib import Path
 
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
-from lab.shippers.results import Count, Plan
-from lab.shippers.scorecard.advice import can_be_patched
-from lab.shippers.scorecard.judge import ScenarioVerdict, Scorecard, ShipperVerdict
+from lab.shippers.results import Count, Exploration
+from lab.shippers.scorecard.verdicts import ScenarioVerdict, Scorecard, ShipperVerdict
 
 OUTCOME_TITLES = {
     "failed": "Failed",
@@ -33,8 +29,6 @@ METRICS_CLAUSES = {
     "no": "no metric counts it",
     "unknown": "its metrics were not read",
 }
-SHORTEST_FILE = "shortest-loss.yaml"
-"""This file gets the shortest sequence of steps in which `--explore` found a loss."""
 FIX_COMMAND_INTRO = "This command makes a patch for your files, and proves it beside the original:"
 
 _HARMS = {
@@ -42,7 +36,6 @@ _HARMS = {
     "endless duplicates": "sent duplicates without end",
 }
 _LIMIT_VERBS = {"failed": "exceeded its limit on", "unknown": "has no figure for its limit on"}
-_OPTIONS_THAT_FIX_LACKS = {"--variant", "--explore", "--all-nodes"}
 
 
 def summarize(card: Scorecard) -> str:
@@ -53,27 +46,27 @@ def summarize(card: Scorecard) -> str:
 
 
 def headline(card: Scorecard) -> str:
-    """Return the result like `summarize`, but only count the shippers if there are several."""
+    """Return the result like `summarize`, but only count the shippers if there are several.
+
+    For example: `2 of 5 shippers lost lines and 1 got no verdict.`
+    """
     if len(card.shippers) == 1:
         return summarize(card)
 
-    with_loss = 0
-    outcomes_without_loss: list[str] = []
+    counts = {"lost lines": 0, "failed without a loss": 0, "got no verdict": 0}
     for shipper in card.shippers:
         if any(verdict.is_loss for verdict in shipper.scenarios):
-            with_loss += 1
-        else:
-            outcomes_without_loss.append(shipper.outcome)
+            counts["lost lines"] += 1
+        elif shipper.outcome == "failed":
+            counts["failed without a loss"] += 1
+        elif shipper.outcome == "unknown":
+            counts["got no verdict"] += 1
 
-    # Only the first clause names the total.
     total = pluralize(len(card.shippers), "shipper")
-    clauses = [f"{with_loss} of {total} lost lines"] if with_loss else []
-    for outcome, phrase in (("failed", "failed without a loss"), ("unknown", "got no verdict")):
-        count = outcomes_without_loss.count(outcome)
-        if count and clauses:
-            clauses.append(f"{count} {phrase}")
-        elif count:
-            clauses.append(f"{count} of {total} {phrase}")
+    clauses: list[str] = []
+    for phrase, count in counts.items():
+        if count:  # Only the first clause names the total.
+            clauses.append(f"{count} {phrase}" if clauses else f"{count} of {total} {phrase}")
 
     sentence = join_with_and(clauses) or f"None of the {total} lost a line"
     return " ".join([f"{sentence}.", *card.reasons])
@@ -84,23 +77,15 @@ def remarks(card: Scorecard) -> Iterator[str]:
     for shipper in card.shippers:
         yield from _remarks_on_all_nodes(shipper)
 
-    exploration = card.exploration
-    if exploration:
-        sequences = pluralize(exploration.random, "random sequence")
-        tried = f"The lab ran {sequences} with seed {exploration.seed}"
-        if exploration.shortest:
-            yield (
-                f"{tried}, and {pluralize(exploration.shorter, 'shorter one')}. "
-                f"The shortest in which {exploration.shipper} lost lines follows."
-            )
-        else:
-            yield f"{tried}, and found no loss. Another --seed gives other sequences."
+    if card.exploration:
+        yield _describe_exploration(card.exploration)
     elif card.untried and card.exit_code == 0:
         others = pluralize(len(card.untried), "other scenario")
         yield f"This pass does not cover {others}; --thorough runs all, with faults in combination."
 
 
 def _remarks_on_all_nodes(shipper: ShipperVerdict) -> Iterator[str]:
+    """Yield a sentence for each scenario of which every node ran a copy."""
     copies_by_scenario: dict[str, list[ScenarioVerdict]] = {}
     for verdict in shipper.scenarios:
         if verdict.copy_of:
@@ -114,29 +99,15 @@ def _remarks_on_all_nodes(shipper: ShipperVerdict) -> Iterator[str]:
         yield f"{result}, and has no verdict on {unknown}." if unknown else f"{result}."
 
 
-def fix_commands(plan: Plan, card: Scorecard, folder: Path) -> dict[str, str]:
-    """Return the command that makes and proves a patch, for each shipper that may get one."""
-    commands = {}
-    for planned, verdict in zip(plan.shippers, card.shippers, strict=True):
-        is_part_of_fix = plan.command.startswith("lab shipper fix")
-        if can_be_patched(planned, verdict.advice) and not is_part_of_fix:
-            command = planned.advice.command if planned.advice else _derive_fix_command(plan)
-            commands[planned.name] = f"{command} --from {shell_path(folder)}"
-    return commands
-
-
-def _derive_fix_command(plan: Plan) -> str:
-    """Derive the fix command from the test's command, for a history that stores none."""
-    words = plan.command.split()
-    tests_one_input = len(plan.shippers) == 1 and words[:3] == ["lab", "shipper", "test"]
-    if tests_one_input and _OPTIONS_THAT_FIX_LACKS.isdisjoint(words):
-        return plan.command.replace("test", "fix", 1)
-    return "lab shipper fix INPUT"
-
-
-def shell_path(path: Path) -> str:
-    """Return a path as a word of a command, with a replacement character for each invalid byte."""
-    return shlex.quote(os.fsencode(path).decode(errors="replace"))
+def _describe_exploration(exploration: Exploration) -> str:
+    sequences = pluralize(exploration.random, "random sequence")
+    tried = f"The lab ran {sequences} with seed {exploration.seed}"
+    if not exploration.shortest:
+        return f"{tried}, and found no loss. Another --seed gives other sequences."
+    return (
+        f"{tried}, and {pluralize(exploration.shorter, 'shorter one')}. "
+        f"The shortest in which {exploration.shipper} lost lines follows."
+    )
 
 
 def describe_shipper(shipper: ShipperVerdict) -> str:
@@ -160,14 +131,15 @@ def describe_shipper(shipper: ShipperVerdict) -> str:
 
 
 def _loss_clauses(losses: Sequence[ScenarioVerdict], total: str) -> Iterator[str]:
-    counts = [(verdict.scenario, verdict.count) for verdict in losses if verdict.count]
-    missing = sum(count.missing for _, count in counts)
+    """Yield clauses such as `failed to deliver 61 lines in 1 of 19 scenarios`."""
+    counts = {verdict.scenario: verdict.count for verdict in losses if verdict.count}
+    missing = sum(count.missing for count in counts.values())
     if missing:
         clause = f"failed to deliver {pluralize(missing, 'line')} in {len(losses)} of {total}"
         accepted = sum(verdict.outcome == "accepted" for verdict in losses)
         yield f"{clause} ({accepted} accepted)" if accepted else clause
 
-    stuck = [scenario for scenario, count in counts if count.stuck]
+    stuck = [scenario for scenario, count in counts.items() if count.stuck]
     if stuck:
         yield f"was stuck in {join_with_and(stuck)}"
 
@@ -199,7 +171,7 @@ def short_result(verdict: ScenarioVerdict) -> str:
         return "does not apply" if verdict.outcome == "skipped" else "not counted"
 
     parts = []
-    if count.missing or count.stuck:
+    if count.is_incomplete:
         parts.append(_describe_missing(verdict, count))
     if verdict.harm:
         parts.append(verdict.harm)
@@ -213,6 +185,7 @@ def short_result(verdict: ScenarioVerdict) -> str:
 
 
 def _describe_missing(verdict: ScenarioVerdict, count: Count) -> str:
+    """Return a text such as `425 lost (22 %)` or `stuck, 681 missing (100 %)`."""
     if count.cut == count.missing:
         fate = "cut"
     elif verdict.is_loss and not count.stuck and not count.cut:
@@ -222,9 +195,22 @@ def _describe_missing(verdict: ScenarioVerdict, count: Count) -> str:
 
     parts = ["stuck"] if count.stuck else []
     if count.missing:
-        parts.append(f"{count.missing:,} {fate} ({missing_share(verdict)})")
+        parts.append(f"{count.missing:,} {fate} ({_missing_share(count)})")
     text = ", ".join(parts)
     return f"{text} in {verdict.output}" if verdict.output else text
+
+
+def _missing_share(count: Count) -> str:
+    """Return the missing lines as a percentage. A partial loss is never rounded to 0 or 100 %."""
+    if not count.written:
+        return "-"
+
+    share = count.missing / count.written
+    if share < 0.0001:
+        return f"<0.01{NBSP}%"
+    if share < 1:
+        share = min(share, 0.99)
+    return number(share, "share")
 
 
 def _side_notes(verdict: ScenarioVerdict, count: Count) -> Iterator[str]:
@@ -259,32 +245,19 @@ def describe_loss(verdict: ScenarioVerdict, verb: str = "") -> str:
 def cell_detail(verdict: ScenarioVerdict) -> str:
     """Return the text beside a cell: why it was skipped, or what its loss means."""
     if verdict.outcome == "skipped":
+        # The note reads "It does not apply, because REASON."
         _, _, reason = verdict.notes[0].partition("because ")
         return reason.removesuffix(".")
 
-    loss = describe_loss(verdict, "loses ")
+    loss = describe_loss(verdict, verb="loses ")
     parts = [loss] if loss else []
     if verdict.metrics:
         parts.append(METRICS_CLAUSES[verdict.metrics.admitted])
     return "; ".join(parts)
 
 
-def missing_share(verdict: ScenarioVerdict) -> str:
-    """Return the missing lines as a percentage. A partial loss is never rounded to 0 or 100 %."""
-    count = verdict.count
-    if count is None or not count.written:
-        return "-"
-
-    share = count.missing / count.written
-    if 0 < share < 0.0001:
-        return f"<0.01{NBSP}%"
-    if share < 1:
-        share = min(share, 0.99)
-    return number(share, "share")
-
-
 def describe_count(count: Count) -> str:
-    """Return a sentence that accounts for every line."""
+    """Account for every line, as in `Of 100 lines, 90 arrived whole, 10 lost; 3 duplicates`."""
     lines_by_fate = {
         "arrived cut": count.cut,
         "lost": count.lost,

@@ -1,6 +1,7 @@
-"""Has the steps that write lines above 16 KB, such as stack traces.
+"""Has the scenario steps that write log lines above 16 KB, such as stack traces.
 
-The container runtime splits such a line into pieces, which the shipper has to join again.
+The container runtime splits such a line into pieces, which the log shipper has to join again. A
+step yields while it waits, and returns a `Proof`, which says whether the lines were really split.
 """
 
 from collections.abc import Generator, Mapping

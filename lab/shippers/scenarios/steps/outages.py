@@ -4,6 +4,7 @@ The pod writes numbered *heartbeat* lines all the time. An outage is proven if n
 after the start has arrived. It lasts through later steps, so that is only checked when it ends.
 """
 
+from functools import partial
 from typing import ClassVar
 
 from pydantic import Field
@@ -13,7 +14,6 @@ from lab.logs.destinations.servers import PORTS
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
-from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 UNTALLIED_HEARTBEATS = 5
 """A pod counts its lines after it has written them, so this many heartbeats may be uncounted."""
@@ -35,31 +35,26 @@ class _BlockPackets(OutageStep):
     label: ClassVar[str]
 
     def run(self, context: ScenarioContext) -> Running:
-        heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
         begun_s = context.clock.now_s()
-
-        def prove() -> Proofs:
-            return self._prove(context, begun_s, last_allowed)
-
         fault = CutOffNode(
             fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses
         )
-        context.begin_outage(self.label, [fault], prove)
-        # The last heartbeat that may still arrive is known only once the fault is in place.
-        last_allowed = context.written(heartbeats) + UNTALLIED_HEARTBEATS
+        context.begin_outage(self.label, [fault])
+        last_heartbeat = latest_written_heartbeat(context)
+        context.prove_outage(partial(self._prove, context, begun_s, last_heartbeat))
 
         context.keep_writing()
         yield from context.sleep(self.seconds)
         return None
 
-    def _prove(self, context: ScenarioContext, begun_s: float, last_allowed: int) -> Proofs:
-        heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
+    def _prove(self, context: ScenarioContext, begun_s: float, last_heartbeat: int) -> Proofs:
         took_s = context.clock.now_s() - begun_s
 
         proofs = {}
         for name, arrivals in context.testbed.arrivals.items():
             outputs = arrivals.by_output.values()
-            is_cut = all(lines.highest_number(heartbeats) <= last_allowed for lines in outputs)
+            latest = [lines.highest_number(context.heartbeat_stream) for lines in outputs]
+            is_cut = all(number <= last_heartbeat for number in latest)
             if is_cut:
                 evidence = f"{self.label} for {took_s:.0f} s, and no new line arrived in that time."
             else:
@@ -96,3 +91,8 @@ class Reconnect(Step):
         context.end_outage()
         yield from context.sleep(self.seconds)
         return None
+
+
+def latest_written_heartbeat(context: ScenarioContext) -> int:
+    """Return the highest number that a heartbeat written by now can have."""
+    return context.written(context.heartbeat_stream) + UNTALLIED_HEARTBEATS

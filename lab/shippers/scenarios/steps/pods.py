@@ -1,11 +1,12 @@
-"""Has the steps in which pods come and go, and with them their log files.
+"""Has the scenario steps in which pods come and go, and with them their log files.
 
-A shipper loses the lines that it has not read by the time their file is removed.
+A shipper loses the lines that it has not read by the time their file is removed. A step yields
+while it waits, and returns a `Proof`, which says whether it has really happened.
 """
 
 from collections.abc import Generator, Sequence
 
-from lab.shippers.results import Proof
+from lab.shippers.results import LOGS_REMOVED, Proof
 from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
@@ -25,10 +26,6 @@ START_TIMEOUT_S = 60.0
 """The kubelet restarts a container at once the first time, and later after 10 to 40 s."""
 LOG_REMOVAL_S = 2.0
 """The kubelet needs about this long to stop a deleted pod and to remove its container."""
-LOGS_REMOVED = (
-    "The lab removes a deleted pod's log after 2 s, "
-    "while the kubelet can leave it for up to a minute."
-)
 
 
 class DeletePods(Step):

@@ -1,9 +1,10 @@
-"""Has the steps in which a server that is up turns lines away.
+"""Has the scenario steps in which a server that is up rejects a log shipper's lines.
 
-The lab's servers count what they reject from each shipper, and these counts go into the proofs.
+A step yields while it waits, and returns a `Proof` for each shipper, which says whether it has
+really happened. The lab's servers count their rejections, and the proofs cite these counts.
 """
 
-from collections.abc import Callable, Mapping
+from collections import Counter
 from typing import Literal
 
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
@@ -25,6 +26,26 @@ WRITE_TIMEOUT_S = 20.0
 _LABELS = {"login": "Login refused", "bulk-items": "Bulk items fail"}
 
 
+class RejectionCounter:
+    """Counts the rejections for one reason on the scenario's node, from now on."""
+
+    def __init__(self, context: ScenarioContext, reason: Rejection) -> None:
+        self._context = context
+        self._reason = reason
+        self._at_start = self._totals()
+
+    def by_shipper(self) -> dict[str, int]:
+        totals = self._totals()
+        shippers = self._context.testbed.deployments
+        return {name: totals[name] - self._at_start[name] for name in shippers}
+
+    def _totals(self) -> Counter[str]:
+        totals = Counter[str]()
+        for server in rejecting_servers(self._context):
+            totals.update(server.rejections(self._context.node, self._reason))
+        return totals
+
+
 class RejectRequestsStep(OutageStep):
     """The server answers the node with 429, 500 or 503, refuses its `login`,
     or fails half of its `bulk-items`.
@@ -38,22 +59,22 @@ class RejectRequestsStep(OutageStep):
         return "bulk requests" if self.reason == "bulk-items" else "HTTP statuses"
 
     def run(self, context: ScenarioContext) -> Running:
-        count_rejections = count_from_now(context, self.reason)
-        unit = "items" if self.reason == "bulk-items" else "requests"
-
-        def prove() -> Proofs:
-            proofs = {}
-            for name, count in count_rejections().items():
-                evidence = f"The server rejected {count:,} of its {unit}."
-                proofs[name] = Proof(happened=count > 0, evidence=evidence)
-            return proofs
-
+        rejections = RejectionCounter(context, self.reason)
         faults = [server.reject(context.node, self.reason) for server in rejecting_servers(context)]
-        context.begin_outage(_LABELS.get(self.reason, f"Status {self.reason}"), faults, prove)
+        context.begin_outage(_LABELS.get(self.reason, f"Status {self.reason}"), faults)
+        context.prove_outage(lambda: self._prove(rejections))
 
         context.keep_writing()
         yield from context.sleep(self.seconds)
         return None
+
+    def _prove(self, rejections: RejectionCounter) -> Proofs:
+        unit = "items" if self.reason == "bulk-items" else "requests"
+        proofs = {}
+        for name, count in rejections.by_shipper().items():
+            evidence = f"The server rejected {count:,} of its {unit}."
+            proofs[name] = Proof(happened=count > 0, evidence=evidence)
+        return proofs
 
 
 class ChangeFieldType(Step):
@@ -67,7 +88,7 @@ class ChangeFieldType(Step):
         return "typed fields"
 
     def run(self, context: ScenarioContext) -> Running:
-        count_rejections = count_from_now(context, "field-type")
+        rejections = RejectionCounter(context, "field-type")
         context.write(Order(LINES_PER_S, status=200))
         yield from context.sleep(FIELD_S)
 
@@ -81,7 +102,7 @@ class ChangeFieldType(Step):
         numbers = context.testbed.count_in_log(context.node, pod, '"status": 200')
         texts = context.testbed.count_in_log(context.node, pod, '"status": "timeout"')
         proofs = {}
-        for name, count in count_rejections().items():
+        for name, count in rejections.by_shipper().items():
             evidence = (
                 f"The log has the field status {numbers} times as a number and {texts} times "
                 f"as a text, and the server rejected {count:,} items for a field's type."
@@ -106,8 +127,8 @@ class WriteBurst(Step):
         return "a limit on batches"
 
     def run(self, context: ScenarioContext) -> Running:
-        count_rejections = count_from_now(context, "batch-size")
-        last = context.written() + BURST_LINES
+        rejections = RejectionCounter(context, "batch-size")
+        last = context.written() + BURST_LINES  # This is the number of the burst's last line.
         context.observer.mark("Burst")
         freeze = FreezeNodeShippers(fault="freeze-node-shippers", node=context.node)
         thaw = context.observer.inject(freeze)
@@ -122,7 +143,7 @@ class WriteBurst(Step):
 
         verb = "wrote" if is_written else "did not write"
         proofs = {}
-        for name, count in count_rejections().items():
+        for name, count in rejections.by_shipper().items():
             evidence = (
                 f"A pod {verb} {BURST_LINES:,} lines of 1 KB at once, "
                 f"and the server rejected {count:,} of the requests as too large."
@@ -134,18 +155,3 @@ class WriteBurst(Step):
 def rejecting_servers(context: ScenarioContext) -> list[Rejecting]:
     """Return the destinations that answer with errors, which are all but Kafka."""
     return [server for server in context.testbed.destinations if isinstance(server, Rejecting)]
-
-
-def count_from_now(context: ScenarioContext, reason: Rejection) -> Callable[[], Mapping[str, int]]:
-    """Return a function that counts each shipper's rejections since this call."""
-
-    def totals() -> dict[str, int]:
-        by_shipper = dict.fromkeys(context.testbed.deployments, 0)
-        for server in rejecting_servers(context):
-            rejections = server.rejections(context.node, reason)
-            for name in by_shipper:
-                by_shipper[name] += rejections.get(name, 0)
-        return by_shipper
-
-    before = totals()
-    return lambda: {name: count - before[name] for name, count in totals().items()}

@@ -1,12 +1,16 @@
-"""Has the steps that restart the shippers on the scenario's node.
+"""Has the scenario steps that restart the log shippers on one node: an update, and a kill.
 
-Every shipper under test has a pod on that node, so each gets its own `Proof` of the restart.
+Several shippers can be under test, each with a pod on that node. A step yields while it waits, and
+returns a `Proof` for each shipper, which says whether that one was really restarted.
 """
+
+from collections.abc import Callable, Generator, Mapping
+from functools import partial
 
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
-from lab.shippers.testbed import ShipperPod
+from lab.shippers.shipper_pods import ShipperPod
 
 START_TIMEOUT_S = 60.0
 """After the old pod's grace period, the new one starts within 30 s.
@@ -16,6 +20,16 @@ A container that was killed before restarts after 10 to 40 s.
 READY_TIMEOUT_S = 15.0
 """A shipper may not become ready while its destination is away, and is updated all the same."""
 KILLED_EXIT_CODE = 137  # This is 128 plus the number of SIGKILL.
+
+_KILLED = Proof(
+    happened=True,
+    evidence=f"Its container ended with SIGKILL (exit code {KILLED_EXIT_CODE}), and was restarted.",
+)
+_NOT_KILLED = Proof(
+    happened=False,
+    evidence=f"Kubernetes reported no restart after SIGKILL within {START_TIMEOUT_S:g} s.",
+)
+_PodCheck = Callable[[list[ShipperPod]], bool]
 
 
 class UpdateShipper(Step):
@@ -33,7 +47,7 @@ class UpdateShipper(Step):
         testbed = context.testbed
         node = context.node
         context.keep_writing()
-        context.observer.scrape()
+        context.observer.scrape()  # The restart resets the shippers' metrics.
 
         old_pods = {name: pods[0] for name, pods in testbed.shipper_pods(node).items() if pods}
         context.observer.mark("Shipper updated")
@@ -41,24 +55,18 @@ class UpdateShipper(Step):
         for name, pod in old_pods.items():
             testbed.update_shipper(name, pod)
 
-        took_s: dict[str, float] = {}
-
-        def poll_replacements() -> bool:
-            for name, pods in testbed.shipper_pods(node).items():
-                if name in old_pods and _is_replaced(old_pods[name], pods):
-                    took_s.setdefault(name, context.clock.now_s() - begun_s)
-            return took_s.keys() == old_pods.keys()
-
         longest_grace_s = max((pod.grace_s for pod in old_pods.values()), default=0)
         timeout_s = longest_grace_s + START_TIMEOUT_S
-        yield from context.wait_for(poll_replacements, timeout_s)
+        checks = {name: partial(_is_replaced, old) for name, old in old_pods.items()}
+        replaced_s = yield from _await_each_shipper(context, checks, timeout_s)
         yield from context.wait_for(lambda: testbed.shippers_are_ready(node), READY_TIMEOUT_S)
         yield from context.sleep(self.seconds)
 
         missed = Proof(happened=False, evidence=f"Its pod was not replaced within {timeout_s:g} s.")
         proofs = dict.fromkeys(testbed.deployments, missed)
-        for name, seconds in took_s.items():
-            proofs[name] = _prove_update(old_pods[name], seconds, surges=testbed.surges(name))
+        for name, at_s in replaced_s.items():
+            took_s = at_s - begun_s
+            proofs[name] = _prove_update(old_pods[name], took_s, surges=testbed.surges(name))
         return proofs
 
 
@@ -70,37 +78,49 @@ class KillShipperStep(Step):
 
     def run(self, context: ScenarioContext) -> Running:
         testbed = context.testbed
-        node = context.node
         context.keep_writing()
         context.observer.scrape()
 
-        restarts_before = {}
-        for pods in testbed.shipper_pods(node).values():
-            restarts_before.update({pod.uid: pod.restarts for pod in pods})
+        old_pods = testbed.shipper_pods(context.node)
         context.observer.mark("Shipper killed")
-        testbed.kill_shippers(node)
+        testbed.kill_shippers(context.node)
         context.restarts += 1
 
-        restarted: set[str] = set()
-
-        def is_back_after_kill(pod: ShipperPod) -> bool:
-            has_restarted = pod.restarts > restarts_before.get(pod.uid, pod.restarts)
-            return has_restarted and pod.last_exit_code == KILLED_EXIT_CODE
-
-        def poll_restarts() -> bool:
-            for name, pods in testbed.shipper_pods(node).items():
-                if any(is_back_after_kill(pod) for pod in pods):
-                    restarted.add(name)
-            return restarted == testbed.deployments.keys()
-
-        yield from context.wait_for(poll_restarts, START_TIMEOUT_S)
+        checks = {name: partial(_is_back_after_kill, old) for name, old in old_pods.items()}
+        restarted = yield from _await_each_shipper(context, checks, START_TIMEOUT_S)
         yield from context.sleep(self.seconds)
-        return {name: _prove_kill(is_restarted=name in restarted) for name in testbed.deployments}
+        return {name: _KILLED if name in restarted else _NOT_KILLED for name in old_pods}
+
+
+def _await_each_shipper(
+    context: ScenarioContext, checks: Mapping[str, _PodCheck], timeout_s: float
+) -> Generator[None, None, dict[str, float]]:
+    """Wait until each shipper's pods pass its check, and return when they did, by shipper."""
+    deadline_s = context.clock.now_s() + timeout_s
+    passed_s: dict[str, float] = {}
+    while True:
+        pods = context.testbed.shipper_pods(context.node)
+        for name, check in checks.items():
+            if name not in passed_s and check(pods[name]):
+                passed_s[name] = context.clock.now_s()
+
+        if len(passed_s) == len(checks) or context.clock.now_s() >= deadline_s:
+            return passed_s
+        yield
 
 
 def _is_replaced(old: ShipperPod, pods: list[ShipperPod]) -> bool:
-    """Return whether a container has started, and the old pod is gone."""
-    return any(pod.container_id for pod in pods) and all(pod.uid != old.uid for pod in pods)
+    is_old_pod_gone = all(pod.uid != old.uid for pod in pods)
+    return is_old_pod_gone and any(pod.has_started for pod in pods)
+
+
+def _is_back_after_kill(old_pods: list[ShipperPod], pods: list[ShipperPod]) -> bool:
+    restarts_before = {pod.uid: pod.restarts for pod in old_pods}
+    for pod in pods:
+        has_restarted = pod.uid in restarts_before and pod.restarts > restarts_before[pod.uid]
+        if has_restarted and pod.last_exit_code == KILLED_EXIT_CODE:
+            return True
+    return False
 
 
 def _prove_update(old: ShipperPod, took_s: float, *, surges: bool) -> Proof:
@@ -110,13 +130,3 @@ def _prove_update(old: ShipperPod, took_s: float, *, surges: bool) -> Proof:
         f"which had a grace period of {old.grace_s} s."
     )
     return Proof(happened=True, evidence=evidence)
-
-
-def _prove_kill(*, is_restarted: bool) -> Proof:
-    if is_restarted:
-        evidence = (
-            f"Its container ended with SIGKILL (exit code {KILLED_EXIT_CODE}), and was restarted."
-        )
-    else:
-        evidence = f"Kubernetes reported no restart after SIGKILL within {START_TIMEOUT_S:g} s."
-    return Proof(happened=is_restarted, evidence=evidence)

@@ -5,7 +5,8 @@ send duplicates without end. These steps show whether that happens. An output co
 while the pod's *heartbeats*, which are numbered lines at a steady rate, arrive through it.
 """
 
-from collections.abc import Sequence
+from collections import Counter
+from collections.abc import Generator, Mapping, Sequence
 
 from pydantic import Field
 
@@ -15,10 +16,9 @@ from lab.logs.destinations.receiver.bulk import REJECTED_TEXT
 from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
-from lab.shippers.scenarios.steps.outages import UNTALLIED_HEARTBEATS, OutageStep
-from lab.shippers.scenarios.steps.rejections import count_from_now, rejecting_servers
+from lab.shippers.scenarios.steps.outages import OutageStep, latest_written_heartbeat
+from lab.shippers.scenarios.steps.rejections import RejectionCounter, rejecting_servers
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
-from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.testbed import Order
 
 BUSY_PODS = 40
@@ -73,28 +73,22 @@ class RefuseOneOutput(OutageStep):
         if not refused:
             return proofs
 
-        ports = []
-        for server in rejecting_servers(context):
-            for name, output in refused.items():
-                ports += [str(port) for port in server.ports(name, output)]
-        fault = CutOffNode(fault="cut-off-node", node=context.node, ports=ports, refuses=True)
-        # The proofs are filled in below, and are recorded when the outage ends.
-        context.begin_outage("One output refused", [fault], lambda: proofs)
-        last_before = context.written(context.pods[0] + HEARTBEAT_SUFFIX) + UNTALLIED_HEARTBEATS
+        context.begin_outage("One output refused", [_refusal(context, refused)])
+        last_before_outage = latest_written_heartbeat(context)
         _start_other_pods(context, self.extra_pods)
 
+        # An output is blocked if it makes no progress in the last part of the step.
         yield from context.sleep(self.seconds - BLOCKED_S)
-        earlier = {name: _latest_heartbeats(context, name) for name in refused}
+        earlier = {name: _arrived_heartbeats(context, name) for name in refused}
         flush_s = max(deployment.flush_s for deployment in testbed.deployments.values())
         yield from context.sleep(BLOCKED_S + flush_s)
 
         for name, dead in refused.items():
-            latest = _latest_heartbeats(context, name)
-            stalled = [
-                output for output in latest if latest[output] <= earlier[name].get(output, 0)
-            ]
-            blocked = [output.title for output in stalled if output != dead]
-            proofs[name] = _prove_dead_output(dead, blocked, is_cut=latest[dead] <= last_before)
+            latest = _arrived_heartbeats(context, name)
+            is_cut = latest.pop(dead) <= last_before_outage
+            blocked = [output for output in latest if latest[output] <= earlier[name][output]]
+            proofs[name] = _prove_dead_output(dead, blocked, is_cut=is_cut)
+        context.prove_outage(lambda: proofs)
         return None
 
 
@@ -111,27 +105,17 @@ class WriteRejectedLine(Step):
         return "bulk requests"
 
     def run(self, context: ScenarioContext) -> Running:
-        count_rejections = count_from_now(context, "rejected-line")
+        rejections = RejectionCounter(context, "rejected-line")
         number = context.written() + 2 * int(LINES_PER_S)  # This line is written in 2 s.
         context.write(Order(LINES_PER_S, texts={number: REJECTED_TEXT}))
         context.rejected_lines.add(number)
         context.observer.mark("Line rejected")
 
-        # Note each moment at which a shipper's duplicates have grown.
         end_s = context.clock.now_s() + self.seconds
-        duplicates = _count_duplicates(context)
-        repeats_s: dict[str, list[float]] = {name: [] for name in duplicates}
-        while context.clock.now_s() < end_s:
-            yield
-            before = duplicates
-            duplicates = _count_duplicates(context)
-            for name, count in duplicates.items():
-                if count > before[name]:
-                    repeats_s[name].append(context.clock.now_s())
-
+        repeats_s = yield from _watch_repeats(context, end_s)
         return {
-            name: self._prove(rejections, repeats_s[name], end_s, context.testbed.deployments[name])
-            for name, rejections in count_rejections().items()
+            name: self._prove(count, repeats_s[name], end_s, context.testbed.deployments[name])
+            for name, count in rejections.by_shipper().items()
         }
 
     def _prove(
@@ -180,28 +164,51 @@ def _output_to_refuse(outputs: Sequence[Output]) -> Output | None:
     return next((output for output in reversed(outputs) if output.kind != "kafka"), None)
 
 
-def _latest_heartbeats(context: ScenarioContext, shipper: str) -> dict[Output, int]:
+def _refusal(context: ScenarioContext, outputs: Mapping[str, Output]) -> CutOffNode:
+    """Return the fault that refuses the node's connections to one output of each shipper."""
+    ports: list[str] = []
+    for server in rejecting_servers(context):
+        for shipper, output in outputs.items():
+            ports += map(str, server.ports(shipper, output))
+    return CutOffNode(fault="cut-off-node", node=context.node, ports=ports, refuses=True)
+
+
+def _arrived_heartbeats(context: ScenarioContext, shipper: str) -> Counter[Output]:
     """Return the number of the latest heartbeat that has arrived through each output."""
-    heartbeats = context.pods[0] + HEARTBEAT_SUFFIX
     arrivals = context.testbed.arrivals[shipper]
-    return {
-        output: arrivals.by_output[output].highest_number(heartbeats)
-        for output in arrivals.delivering
-    }
+    latest = Counter[Output]()
+    for output in arrivals.delivering:
+        latest[output] = arrivals.by_output[output].highest_number(context.heartbeat_stream)
+    return latest
 
 
-def _prove_dead_output(dead: Output, blocked: Sequence[str], *, is_cut: bool) -> Proof:
+def _prove_dead_output(dead: Output, blocked: Sequence[Output], *, is_cut: bool) -> Proof:
     if not is_cut:
         evidence = f"New lines arrived at {dead.title} although it refused connections."
         return Proof(happened=False, evidence=evidence)
 
     if blocked:
-        titles = ", ".join(blocked)
+        titles = ", ".join(output.title for output in blocked)
         evidence = f"While {dead.title} refused connections, the output to {titles} stopped too."
         return Proof(happened=True, evidence=evidence, harm="blocked output")
 
     evidence = f"While {dead.title} refused connections, the other outputs went on."
-    return Proof(happened=True, evidence=evidence, harm="")
+    return Proof(happened=True, evidence=evidence)
+
+
+def _watch_repeats(
+    context: ScenarioContext, end_s: float
+) -> Generator[None, None, dict[str, list[float]]]:
+    """Wait until `end_s`, and return the times at which each shipper sent lines again."""
+    duplicates = _count_duplicates(context)
+    repeats_s: dict[str, list[float]] = {name: [] for name in duplicates}
+    while context.clock.now_s() < end_s:
+        yield
+        for name, count in _count_duplicates(context).items():
+            if count > duplicates[name]:
+                repeats_s[name].append(context.clock.now_s())
+            duplicates[name] = count
+    return repeats_s
 
 
 def _count_duplicates(context: ScenarioContext) -> dict[str, int]:

@@ -32,6 +32,7 @@ class RecreateTopics(Step):
         old_ids = server.topic_ids()
 
         def old_topics_are_gone() -> bool:
+            # A topic that Kafka has created again in the meantime has a new id.
             return not old_ids.items() & server.topic_ids().items()
 
         def all_topics_exist() -> bool:

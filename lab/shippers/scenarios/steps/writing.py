@@ -1,6 +1,7 @@
-"""Has the steps that change how much the scenario's pod writes.
+"""Has the scenario steps that change how much the scenario's pod logs.
 
-Their rates are chosen around the kubelet's rotation, which replaces a log file at 10 MiB.
+Their rates are chosen around the kubelet's rotation, which replaces a log file at 10 MiB. A step
+yields while it waits, and returns a `Proof`, which says whether it has really happened.
 """
 
 from collections.abc import Generator
@@ -134,6 +135,6 @@ class FillLog(Step):
 
 
 def _rotated_files(context: ScenarioContext) -> set[str]:
-    """Return the first pod's rotated log files, by names that do not change with compression."""
+    """Return the pod's rotated files, such as `0.log.20260102-030405`, without a `.gz` suffix."""
     files = context.testbed.log_files(context.node, context.pods[0])
     return {name.removesuffix(".tmp").removesuffix(".gz") for name in files if ".log." in name}

@@ -3,13 +3,8 @@
 import pytest
 
 from lab.shippers.fixes.edits import Fix
-from lab.shippers.proof.pairs import (
-    FixEvidence,
-    best_version,
-    first_versions,
-    judge_patch,
-    second_versions,
-)
+from lab.shippers.proof.judge import judge_patch
+from lab.shippers.proof.pairs import FixEvidence, best_version, first_versions, second_versions
 from lab.shippers.scorecard.stored import judge_folder
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 

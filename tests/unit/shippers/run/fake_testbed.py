@@ -13,7 +13,8 @@ from lab.logs.destinations.kafka.destination import KafkaDestination
 from lab.logs.writer_pods import DEFAULT_WRITERS
 from lab.shippers.output_arrivals import arrivals_by_shipper
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
-from lab.shippers.testbed import ContainerUsage, Order, ShipperPod, WriterPod
+from lab.shippers.shipper_pods import ShipperPod
+from lab.shippers.testbed import ContainerUsage, Order, WriterPod
 from tests.support.topics import batch
 
 
