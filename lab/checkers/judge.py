@@ -46,6 +46,7 @@ from lab.checkers.time_lapse import measure_backlog
 from lab.checkers.verdict import DoubtResult, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.checkers.warnings import WARNINGS
 from lab.core.requests import LoadRequest
+from lab.experiments.links import METASTABLE_LINK
 from lab.history.experiment import StoredExperiment
 from lab.history.history import History
 
@@ -290,7 +291,7 @@ def _collect_figures(
 
 def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
     """Say whether the failure outlasted its cause, mostly by following the metastable link."""
-    link = find_result(links, metastable.LINK_NUMBER)
+    link = find_result(links, METASTABLE_LINK)
     measured_links = [result.as_measured() for result in links]
     fired = metastable.fired_platform_links(measured_links)
 

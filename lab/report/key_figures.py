@@ -8,16 +8,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from lab.checkers.links.link_numbers import (
+    CONSUL_LINK,
+    DEPLOY_LINK,
+    FLOOD_LINK,
+    NODE_LOSS_LINK,
+    VAULT_LINK,
+)
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
-
-_LOG_FLOOD_LINK = 1
-_NODES_LOST_LINK = 3
-_CONSUL_LINK = 6
-_VAULT_LINK = 7
-_DEPLOYS_LINK = 9
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,9 +70,9 @@ class KeyFigures:
         def evidence(link: int, name: str) -> Any:
             return judged[link].evidence.get(name) if link in judged else None
 
-        flood = judged.get(_LOG_FLOOD_LINK)
-        lost_nodes = evidence(_NODES_LOST_LINK, "nodes")
-        consul = judged.get(_CONSUL_LINK)
+        flood = judged.get(FLOOD_LINK)
+        lost_nodes = evidence(NODE_LOSS_LINK, "nodes")
+        consul = judged.get(CONSUL_LINK)
         consul_steady = consul.steady if consul else None
 
         users_by_phase = requests.users if requests else {}
@@ -83,15 +84,15 @@ class KeyFigures:
             nodes_lost=None if lost_nodes is None else len(lost_nodes),
             consul_ms_p99_steady=consul_steady.high if consul_steady else None,
             consul_ms_p99_peak=consul.peak if consul else None,
-            consul_ms_p99_threshold=evidence(_CONSUL_LINK, "threshold_ms"),
-            consul_failed_share_peak=evidence(_CONSUL_LINK, "failed_share_peak"),
-            vault_outage_s=evidence(_VAULT_LINK, "outage_s"),
+            consul_ms_p99_threshold=evidence(CONSUL_LINK, "threshold_ms"),
+            consul_failed_share_peak=evidence(CONSUL_LINK, "failed_share_peak"),
+            vault_outage_s=evidence(VAULT_LINK, "outage_s"),
             requests=users.n if users else None,
             requests_failed=users.failed if users else None,
             requests_ms_p99=users.latency_ms_p99 if users else None,
             requests_ms_p99_steady=steady_users.latency_ms_p99 if steady_users else None,
-            deploys=evidence(_DEPLOYS_LINK, "deploys"),
-            deploys_failed=evidence(_DEPLOYS_LINK, "failed"),
+            deploys=evidence(DEPLOY_LINK, "deploys"),
+            deploys_failed=evidence(DEPLOY_LINK, "failed"),
         )
 
     def describe_users_p99(self) -> str:

@@ -7,6 +7,7 @@ seconds, infinity if the run ended first, and None if the run does not count.
 import math
 from collections.abc import Mapping, Sequence
 
+from lab.checkers.links.link_numbers import VAULT_LINK
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, pluralize
 
@@ -22,7 +23,6 @@ RULE = (
     "at least half of the pods were evicted, or Vault was down."
 )
 NO_COLLAPSE = "no collapse"
-VAULT_LINK = 7
 
 
 def is_collapse(pods_evicted_share: float, *, was_vault_down: bool) -> bool:

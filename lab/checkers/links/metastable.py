@@ -24,10 +24,9 @@ from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
 from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 
-LINK_NUMBER = METASTABLE_LINK
 LINK_NUMBER_MAX = 99
 LINKS_THAT_MUST_RECOVER = tuple(
-    link for link in range(FIRST_PLATFORM_LINK, LINK_NUMBER_MAX + 1) if link != LINK_NUMBER
+    link for link in range(FIRST_PLATFORM_LINK, LINK_NUMBER_MAX + 1) if link != METASTABLE_LINK
 )
 """The numbers of the platform links, including any that are added later."""
 STALLED_S = 60.0
@@ -230,7 +229,7 @@ def had_fault(history: History) -> bool:
 
 
 LINK = Link(
-    number=LINK_NUMBER,
+    number=METASTABLE_LINK,
     title="Does not calm down",
     short="no calm",
     measure="links from 3 on still out of their steady range after the cause is gone",

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.link_numbers import STARVATION_LINK
 from lab.checkers.result import LinkResult
 from lab.core.formatting import format_minutes_seconds, phase_label, short_node
 from lab.faults.table import ACTIONS
 from lab.history.history import History
-from lab.report.run.link_numbers import STARVED_LINK
 from lab.report.run.state import RunState
 
 NODES_SHOWN_MAX = 12
@@ -115,9 +115,9 @@ def _is_firing(result: LinkResult) -> bool:
 def _alarm(links: Sequence[LinkResult]) -> str:
     """Return the words that replace the phase's title while the platform is affected, or ""."""
     firing = {result.link for result in links if _is_firing(result)}
-    if any(link > STARVED_LINK for link in firing):
+    if any(link > STARVATION_LINK for link in firing):
         return "Platform failing"
-    if STARVED_LINK in firing:
+    if STARVATION_LINK in firing:
         return "Nodes starving"
     return ""
 

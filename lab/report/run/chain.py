@@ -12,12 +12,12 @@ from typing import Any, NamedTuple
 
 from lab.checkers.actions import action_results
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, offset, short_node
+from lab.experiments.links import METASTABLE_LINK
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
@@ -161,7 +161,7 @@ def _link_mark(
     when = offset(fired_s - time.origin_s)
     mark = LinkMark(result, when, time.percent_at(fired_s), time.width_percent(fired_s, end_s))
 
-    if result.after is None or result.lag_s is None or result.link == metastable.LINK_NUMBER:
+    if result.after is None or result.lag_s is None or result.link == METASTABLE_LINK:
         return mark
     return replace(
         mark,

@@ -1,10 +1,10 @@
 """Writes the sentences that follow a run's summary, on subjects that only some runs have."""
 
+from lab.checkers.links.link_numbers import STARVATION_LINK
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.pool import Pool
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
-from lab.report.run.link_numbers import STARVED_LINK
 from lab.report.run.quota import describe_quota
 from lab.report.run.response import describe_recovery
 from lab.report.run.shippers import missing_line_hints
@@ -21,7 +21,7 @@ def extra_sentences(verdict: Verdict) -> list[str]:
         sentences.append(describe_recovery(verdict.recovery))
     sentences += missing_line_hints(verdict.shippers)
 
-    starved = verdict.link(STARVED_LINK)
+    starved = verdict.link(STARVATION_LINK)
     if margin := starved.evidence.get("margin"):
         # Only a run on an existing cluster has this margin.
         kept_cores = margin["kept_cores"]

@@ -8,6 +8,7 @@ it. Otherwise it only gives the order of events ("Starting 12 s before Kafka's o
 import math
 from collections.abc import Sequence
 
+from lab.checkers.links.link_numbers import FLOOD_LINK, KAFKA_LINK
 from lab.checkers.links.log_flood import broker_release_s
 from lab.checkers.links.table import LINKS
 from lab.checkers.run_times import RunTimes
@@ -16,7 +17,6 @@ from lab.faults.effects import Effect
 from lab.faults.table import ACTIONS
 from lab.history.faults import InjectedFault
 from lab.history.history import Event, History
-from lab.report.run.link_numbers import FLOOD_LINK, OUTAGE_LINK
 
 EFFECT_DELAY_S_MAX = 60.0
 """An effect may follow from something that ended this long before it. Chosen: a starved node is
@@ -26,7 +26,7 @@ _DURING_OUTAGE = "While Kafka was away,"
 
 def first_trigger_s(history: History, verdict: Verdict) -> float:
     """Return when the trigger began, or minus infinity if the run has none."""
-    outage_s = verdict.link(OUTAGE_LINK).fired_at_s
+    outage_s = verdict.link(KAFKA_LINK).fired_at_s
     if outage_s is not None:
         return outage_s
 
@@ -50,7 +50,7 @@ def describe_trigger(
     `first_effect_s` is None if there was no effect. `pod_changes_s` says when pods were changed by
     the rolling update or from outside the lab, which could explain the effects as well.
     """
-    if verdict.link(OUTAGE_LINK).fired_at_s is not None:
+    if verdict.link(KAFKA_LINK).fired_at_s is not None:
         return _describe_outage(history, verdict, times, first_effect_s, pod_changes_s)
 
     early_s = 0.0
@@ -84,7 +84,7 @@ def _describe_outage(
     pod_changes_s: Sequence[float],
 ) -> str:
     """Relate the first effect to Kafka's outage: before it, during it, upon its end, or later."""
-    outage_link = verdict.link(OUTAGE_LINK)
+    outage_link = verdict.link(KAFKA_LINK)
     outage = f"Kafka's outage of {outage_link.peak or 0:.0f} s"
     away_s = first_trigger_s(history, verdict)
     back_s = broker_release_s(history, times) or outage_link.recovered_at_s or math.inf
@@ -116,7 +116,7 @@ def _describe_kafkas_return(history: History, verdict: Verdict) -> str:
     if verdict.backlog:
         return f"Kafka was {verdict.backlog.describe()}. When it returned{burst},"
 
-    outage_s = verdict.link(OUTAGE_LINK).peak or 0
+    outage_s = verdict.link(KAFKA_LINK).peak or 0
     return f"When Kafka returned after {outage_s:.0f} s{burst},"
 
 

@@ -4,9 +4,9 @@ A verdict answers two questions. The first is what the platform did: it held, it
 is unknown. The second is whether the experiment expected this, so a collapse can be a pass.
 """
 
+from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK, VAULT_LINK
 from lab.checkers.verdict import Verdict
 from lab.report.recovery_count import has_collapsed
-from lab.report.run.link_numbers import EVICTIONS_LINK, LOST_NODES_LINK, VAULT_LINK
 
 _VERB_BY_EXPECTED_VERDICT = {"held": "hold", "deviated": "fail"}
 
@@ -20,10 +20,10 @@ def plain_outcome(verdict: Verdict) -> str:
     if verdict.verdict == "held":
         return "held"
 
-    is_collapse_certain = has_collapsed(verdict) and not verdict.link(EVICTIONS_LINK).is_doubted
+    is_collapse_certain = has_collapsed(verdict) and not verdict.link(EVICTION_LINK).is_doubted
     if is_collapse_certain or verdict.link(VAULT_LINK).status == "fired":
         return "collapsed"
-    if verdict.link(LOST_NODES_LINK).status == "fired":
+    if verdict.link(NODE_LOSS_LINK).status == "fired":
         return "lost a part of its nodes"
     return "left its steady state"
 

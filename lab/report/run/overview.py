@@ -16,6 +16,15 @@ from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, Inciden
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.links.deploys_failed import started_deploys
+from lab.checkers.links.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    EVICTION_LINK,
+    FLOOD_LINK,
+    NODE_LOSS_LINK,
+    STARVATION_LINK,
+    VAULT_LINK,
+)
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
@@ -42,15 +51,6 @@ from lab.report.run.chain import TimeAxis, shaded_periods
 from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
-from lab.report.run.link_numbers import (
-    BALANCER_LINK,
-    CONSUL_LINK,
-    EVICTIONS_LINK,
-    FLOOD_LINK,
-    LOST_NODES_LINK,
-    STARVED_LINK,
-    VAULT_LINK,
-)
 from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import (
     Period,
@@ -197,7 +197,7 @@ class Overview:
         curve = linear_curve(shares, self.time, "good", "share", top=1)
         row = Row("cpu", "CPU of kubelet and runtime", curve=curve)
 
-        starved = self._result(STARVED_LINK)
+        starved = self._result(STARVATION_LINK)
         if starved and starved.status == "quiet":
             return replace(row, figure="not starved")
         if not starved or starved.status != "fired" or not self._times:
@@ -216,15 +216,15 @@ class Overview:
             return None
 
         lost = self._figures.nodes_lost
-        injected = self._evidence(LOST_NODES_LINK, "injected_nodes")
+        injected = self._evidence(NODE_LOSS_LINK, "injected_nodes")
         figure = _describe_lost_nodes(lost, besides_injected=bool(injected))
-        row = Row("nodes", "Nodes", figure, self._has_fired(LOST_NODES_LINK))
+        row = Row("nodes", "Nodes", figure, self._has_fired(NODE_LOSS_LINK))
 
         notes = []
         if injected:
             notes.append(f"besides the {len(injected)} that the fault took down")
-        evictions = self._result(EVICTIONS_LINK)
-        describe = LINKS[EVICTIONS_LINK].describe
+        evictions = self._result(EVICTION_LINK)
+        describe = LINKS[EVICTION_LINK].describe
         if evictions and evictions.status == "fired" and self._times and describe:
             notes.append(describe(evictions, self._times))
 
@@ -271,7 +271,7 @@ class Overview:
 
     def _pods_row(self) -> Row | None:
         serving = count_serving_pods(self.history)
-        steady = self._evidence(EVICTIONS_LINK, "pods")
+        steady = self._evidence(EVICTION_LINK, "pods")
         if (peak_value(serving) or 0) < (steady or 1):
             return None  # A large simulated run has no events for most of its pods.
 
@@ -279,7 +279,7 @@ class Overview:
         if self._times:
             least = min(present_values(samples_after_steady(serving, self._times)), default=None)
         row = Row("serving", "Pods that serve")
-        return self._with_counts(row, serving, steady, least, LOST_NODES_LINK)
+        return self._with_counts(row, serving, steady, least, NODE_LOSS_LINK)
 
     def _backends_row(self) -> Row | None:
         backends = self.history.samples("lb_backends_live")

@@ -9,6 +9,16 @@ makes uncertain. Optional sentences carry their own space, so that the parts can
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
+from lab.checkers.links.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    DEPLOY_LINK,
+    EVICTION_LINK,
+    GOSSIP_LINK,
+    NODE_LOSS_LINK,
+    STARVATION_LINK,
+    VAULT_LINK,
+)
 from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.table import LINKS
@@ -31,16 +41,6 @@ from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.ending import recovery_clause
 from lab.report.run.failover import FAILOVER_EFFECTS, find_failovers
-from lab.report.run.link_numbers import (
-    BALANCER_LINK,
-    CONSUL_LINK,
-    DEPLOYS_LINK,
-    EVICTIONS_LINK,
-    GOSSIP_LINK,
-    LOST_NODES_LINK,
-    STARVED_LINK,
-    VAULT_LINK,
-)
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import summarize_injected_loss
 from lab.report.run.response import describe_outcome
@@ -49,9 +49,9 @@ from lab.report.run.shippers import describe_missing_lines
 SUMMARY_WORDS_MAX = 32
 """The sentence on the cluster has at most this many words, without its outcome."""
 REASON_WORDS_MAX = 23
-LINK_PRIORITY = (LOST_NODES_LINK, EVICTIONS_LINK, STARVED_LINK, GOSSIP_LINK)
+LINK_PRIORITY = (NODE_LOSS_LINK, EVICTION_LINK, STARVATION_LINK, GOSSIP_LINK)
 """The sentence on the cluster names as many links as fit, in this order of importance."""
-SERVICE_LINKS = (CONSUL_LINK, VAULT_LINK, BALANCER_LINK, DEPLOYS_LINK)
+SERVICE_LINKS = (CONSUL_LINK, VAULT_LINK, BALANCER_LINK, DEPLOY_LINK)
 """These links have a sentence of their own, so that their figures are never left out."""
 
 
@@ -63,7 +63,7 @@ def summarize_run(history: History, verdict: Verdict) -> str:
 
     label = "Simulated: " if history.is_simulated else ""
     shippers = describe_missing_lines(verdict.shippers)
-    if any(verdict.link(link).status == "fired" for link in (LOST_NODES_LINK, EVICTIONS_LINK)):
+    if any(verdict.link(link).status == "fired" for link in (NODE_LOSS_LINK, EVICTION_LINK)):
         return f"{label}{events} {shippers}".rstrip()
     return f"{label}{shippers}{events}"
 
@@ -102,7 +102,7 @@ def _describe_certainty(verdict: Verdict) -> str:
 
     uncertain = []
     if fired := _links_with_status(doubted, "fired"):
-        subject = "the lost nodes" if max(fired) == LOST_NODES_LINK else "the failures"
+        subject = "the lost nodes" if max(fired) == NODE_LOSS_LINK else "the failures"
         uncertain.append(f"{subject} ({format_links(fired)})")
     if quiet := _links_with_status(doubted, "quiet"):
         uncertain.append(f"the quiet results ({format_links(quiet)})")
@@ -194,9 +194,9 @@ def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) 
     text = f" The run also injected {join_with_and(sorted(untold))}." if untold else ""
 
     skipped_links = set(SERVICE_LINKS)
-    has_lost_more_nodes = verdict.link(LOST_NODES_LINK).status == "fired"
+    has_lost_more_nodes = verdict.link(NODE_LOSS_LINK).status == "fired"
     if history.faults_with(Effect.NODES_STOPPED) and not has_lost_more_nodes:
-        skipped_links |= {EVICTIONS_LINK, GOSSIP_LINK}  # These are the failover itself.
+        skipped_links |= {EVICTION_LINK, GOSSIP_LINK}  # These are the failover itself.
     other_links = [result for result in verdict.links if result.link not in skipped_links]
     text += _as_sentence(list(_clauses_by_fired_link(other_links, times).values()))
 
@@ -213,19 +213,19 @@ def _describe_cascade(
     """Say what came before the first effect, which links fired, and how the run ended."""
     clauses = _clauses_by_fired_link(verdict.links, times)
     failed_s = first_failure_s([result for result in verdict.links if result.status == "fired"])
-    starved = verdict.link(STARVED_LINK)
+    starved = verdict.link(STARVATION_LINK)
 
     if failed_s is not None and starved.fired_at_s is not None:
         starved_before_trigger = starved.fired_at_s < first_trigger_s(history, verdict)
         if starved_before_trigger and starved.fired_at_s < failed_s:
-            del clauses[STARVED_LINK]  # The sentence tells what followed the trigger.
+            del clauses[STARVATION_LINK]  # The sentence tells what followed the trigger.
 
-    if STARVED_LINK in clauses and LOST_NODES_LINK in clauses:
+    if STARVATION_LINK in clauses and NODE_LOSS_LINK in clauses:
         # A lost node implies a starved one, so only the CPU that it kept is news.
-        del clauses[STARVED_LINK]
+        del clauses[STARVATION_LINK]
         if (kept := kept_cpu_share(starved, times)) is not None:
             share = number(kept, "share")
-            clauses[STARVED_LINK] = f"kubelet and runtime kept {share} of their usual CPU"
+            clauses[STARVATION_LINK] = f"kubelet and runtime kept {share} of their usual CPU"
 
     first_effect_s = starved.fired_at_s if failed_s is None else failed_s
     changes_s = [change.event.at_s for change in changes]
@@ -270,7 +270,7 @@ def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str
 def _service_clauses(verdict: Verdict, times: RunTimes) -> list[str]:
     """Return the clauses on Consul's latency, and on the services and requests that failed."""
     by_link = _clauses_by_fired_link(map(verdict.link, SERVICE_LINKS), times)
-    if VAULT_LINK in by_link or DEPLOYS_LINK in by_link:
+    if VAULT_LINK in by_link or DEPLOY_LINK in by_link:
         by_link.pop(BALANCER_LINK, None)
 
     figures = KeyFigures.from_verdict(verdict)
@@ -301,13 +301,13 @@ def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> 
     """Say that nothing happened, and name only what was measured and stayed steady."""
     quiet = _links_with_status(verdict.links, "quiet")
     steady = []
-    if LOST_NODES_LINK in quiet:
+    if NODE_LOSS_LINK in quiet:
         nodes = {event["node"] for event in history.events_of("node")}
         steady.append(f"{pluralize(len(nodes), 'node')} stayed Ready")
-    if EVICTIONS_LINK in quiet:
+    if EVICTION_LINK in quiet:
         steady.append("no pod was evicted")
-    deploys = verdict.link(DEPLOYS_LINK)
-    if DEPLOYS_LINK in quiet and not deploys.peak:
+    deploys = verdict.link(DEPLOY_LINK)
+    if DEPLOY_LINK in quiet and not deploys.peak:
         steady.append(f"{deploys.evidence['deploys']} deploys succeeded")
 
     subject = "Nothing that could be judged" if _count_unjudged_links(verdict) else "Nothing"
@@ -354,7 +354,7 @@ def _count_unjudged_links(verdict: Verdict) -> int:
 
 def _has_injected_nodes(verdict: Verdict) -> bool:
     """Return whether a fault itself took nodes down."""
-    return "injected_nodes" in verdict.link(LOST_NODES_LINK).evidence
+    return "injected_nodes" in verdict.link(NODE_LOSS_LINK).evidence
 
 
 def _as_sentence(clauses: Sequence[str], ending: str = "") -> str:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.links.link_numbers import STARVATION_LINK
 from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, broker_heal_events
 from lab.checkers.links.table import LINKS
 from lab.checkers.node_losses import find_node_losses
@@ -24,7 +25,6 @@ from lab.core.screen import shorten
 from lab.history.history import Event, History
 from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
-from lab.report.run.link_numbers import STARVED_LINK
 from lab.report.run.pod_moves import describe_losses
 
 EVENT_DELAY_S_MAX = 1.0
@@ -208,7 +208,7 @@ def _cause_via_backlog(history: History, event: Event, recorded: Event | None) -
     series = event["series"] if event.kind == "sample" else ""
     if series == BACKLOG_SERIES:
         return heal
-    if series in LINKS[STARVED_LINK].shown_if:
+    if series in LINKS[STARVATION_LINK].shown_if:
         since_heal = _events_between(history, heal, event)
         backlog = _first_sample(since_heal, BACKLOG_SERIES, event["target"])
         if backlog and (backlog["value"] or 0) >= BACKLOG_BYTES_MIN:
@@ -225,7 +225,11 @@ def _path_through_links(
     """
     path = cause_chain(history, evidence)
     jumps_to_lab = all(cause.kind in LAB_EVENT_KINDS for cause in path[1:])
-    if not jumps_to_lab or result.after is None or not STARVED_LINK <= result.after < result.link:
+    if (
+        not jumps_to_lab
+        or result.after is None
+        or not STARVATION_LINK <= result.after < result.link
+    ):
         return path
 
     preceding = verdict.link(result.after)

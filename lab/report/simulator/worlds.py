@@ -13,12 +13,12 @@ from itertools import groupby
 from statistics import fmean, median
 from typing import Any, NamedTuple
 
-from lab.checkers.links import metastable
 from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number
+from lab.experiments.links import METASTABLE_LINK
 from lab.history.history import History
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 from lab.report.template import render_template
@@ -167,7 +167,7 @@ def _measure_run(run: ComparedRun) -> dict[_Measure, float | None]:
         title = f"link {link.link} ({link.title}) fires"
         values[_Measure(title, "s", timed=True)] = run.fired_after_s(link.link)
     for link in run.verdict.links:
-        if link.link != metastable.LINK_NUMBER:
+        if link.link != METASTABLE_LINK:
             values[_Measure(f"link {link.link}, peak of {link.measure}", link.unit)] = link.peak
     for figure in INCIDENT_FIGURES_WITH_LATENCIES:
         values[_Measure(figure.title, figure.unit)] = figure.of(run.verdict)

@@ -10,9 +10,8 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.checkers.limits import LimitResult
+from lab.checkers.links.link_numbers import NODE_LOSS_LINK
 from lab.checkers.verdict import Verdict
-
-NODES_LOST_LINK = 3
 
 RunSizing = Mapping[str, Any]
 """The figures of `settings.sizing` in a run's history, and `steady_end_s`. A run of an older
@@ -80,7 +79,7 @@ class Attempt:
         """Return whether nodes were lost, even if a doubt could explain that."""
         if self.verdict is None:
             return False
-        return self.verdict.link(NODES_LOST_LINK).as_measured().status == "fired"
+        return self.verdict.link(NODE_LOSS_LINK).as_measured().status == "fired"
 
     @property
     def limits_seen_broken(self) -> list[LimitResult]:
@@ -103,7 +102,7 @@ class Attempt:
 
         parts = [self.outcome]
         if self.saw_lost_nodes:
-            status = self.verdict.link(NODES_LOST_LINK).status
+            status = self.verdict.link(NODE_LOSS_LINK).status
             parts.append(_mark_if_doubted("nodes were lost", status))
         for limit in self.limits_seen_broken:
             breach = f'the limit "{limit.name}" was broken'
