@@ -1,12 +1,15 @@
-"""Reads from a history what became of an operator's actions.
+"""Reads from a history what became of the actions with which an operator tried to end a failure.
 
-An *action* tries to end a failure. It is taken by hand, or is a step of the experiment's *runbook*.
-Such a step waits for an earlier step, or for a *link*, which is one stage of the cascade. Each
-action leaves one event for each *change* of its state: started, witnessed (its effect was
-measured), failed, released (undoing it began) and ended.
+An action is taken by hand, or is a step of the experiment's runbook. A runbook step waits either
+for an earlier step, or for a *link*, which is a numbered stage of the failure, to fire.
+
+An action writes one event for each `change` of its state. A successful one has "started",
+"witnessed" (its effect was measured), "released" (undoing it began) and "ended". It has "failed"
+if it could not start, or if its effect could not be measured.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Literal
 
 from pydantic import Field
@@ -50,69 +53,79 @@ class ActionResult(VerdictPart):
         return self.step is not None and self.status in {"no effect", "failed"}
 
 
-def action_results(history: History, fired_at_s: Mapping[int, float]) -> list[ActionResult]:
+def action_results(history: History, fired_links: Collection[int] = ()) -> list[ActionResult]:
     """Return the actions in the order of their start, followed by the steps that never started.
 
-    Args:
-        history: the run.
-        fired_at_s: the time of each link that fired, by its number.
+    The numbers of the `fired_links` only serve to explain why a step never started.
     """
-    all_changes = _changes_of_actions(history)
-    results = [_attempted_action(changes) for changes in all_changes if _was_attempted(changes)]
+    events_by_action = defaultdict(list)
+    for event in _action_events(history):
+        events_by_action[event.get("number")].append(event)
+
+    attempts = [_read_attempt(events) for events in events_by_action.values()]
+    results = [attempt for attempt in attempts if attempt is not None]
 
     attempted = {result.step for result in results}
     steps = history.experiment.runbook
     for number, step in enumerate(steps):
         if number not in attempted:
-            reason = _why_not_started(step, steps[:number], attempted, fired_at_s)
+            reason = _why_not_started(step, steps[:number], attempted, fired_links)
             results.append(
                 ActionResult(action=step.action, step=number, status="not started", reason=reason)
             )
     return results
 
 
-def _changes_of_actions(history: History) -> Collection[dict[str, Event]]:
-    """Return for each action the first event of each change, such as `{"started": event}`."""
-    heal = history.first_event("phase", phase="heal")
+def _action_events(history: History) -> Iterator[Event]:
+    """Yield the events of all actions, without those that the run's final clean-up caused."""
+    clean_up = history.first_event("phase", phase="heal")
 
-    changes_by_action: dict[object, dict[str, Event]] = {}
+    # The clean-up releases and ends every action. An effect that is measured late still counts.
     for event in history.events_of("action"):
-        # The final heal undoes every action, which is not the action's own release or end.
-        if heal is None or event.seq < heal.seq or event["change"] == "witnessed":
-            changes = changes_by_action.setdefault(event.get("number"), {})
-            changes.setdefault(event["change"], event)
-    return changes_by_action.values()
+        is_before_clean_up = clean_up is None or event.seq < clean_up.seq
+        if is_before_clean_up or event["change"] == "witnessed":
+            yield event
 
 
-def _was_attempted(changes: Collection[str]) -> bool:
-    return "started" in changes or "failed" in changes
+def _read_attempt(events: Sequence[Event]) -> ActionResult | None:
+    """Return the result of one action from its events, or None if it was never attempted."""
+    started = _find_change(events, "started")
+    failed = _find_change(events, "failed")
+    first = started or failed
+    if first is None:
+        return None
 
-
-def _attempted_action(changes: Mapping[str, Event]) -> ActionResult:
     status: Literal["effective", "no effect", "failed"]
-    if "witnessed" in changes:
+    if witnessed := _find_change(events, "witnessed"):
         status = "effective"
-        reason = changes["witnessed"].get("evidence", "")
-    elif "failed" in changes:
+        reason = witnessed.get("evidence", "")
+    elif failed:
         # If the action had started, it was the check of its effect that failed.
-        status = "no effect" if "started" in changes else "failed"
-        reason = changes["failed"].get("reason", "")
+        status = "no effect" if started else "failed"
+        reason = failed.get("reason", "")
     else:
         status = "no effect"
         reason = "the lab could not measure it while it was in place"
 
-    first = changes.get("started") or changes["failed"]
-    times_s = {change: event.at_s for change, event in changes.items()}
     return ActionResult(
         action=first["action"],
         step=first.get("step"),
         status=status,
         reason=reason,
         settings=first.get("settings") or {},
-        started_at_s=times_s.get("started"),
-        released_at_s=times_s.get("released"),
-        ended_at_s=times_s.get("ended"),
+        started_at_s=_time_of_change_s(events, "started"),
+        released_at_s=_time_of_change_s(events, "released"),
+        ended_at_s=_time_of_change_s(events, "ended"),
     )
+
+
+def _find_change(events: Sequence[Event], change: str) -> Event | None:
+    return next((event for event in events if event["change"] == change), None)
+
+
+def _time_of_change_s(events: Sequence[Event], change: str) -> float | None:
+    event = _find_change(events, change)
+    return event.at_s if event else None
 
 
 def _why_not_started(
@@ -121,22 +134,25 @@ def _why_not_started(
     attempted: Collection[int | None],
     fired_links: Collection[int],
 ) -> str:
-    if step.after_link is None:
-        awaited = _awaited_step(step, earlier_steps)
-        if awaited is not None and awaited not in attempted:
-            return f"it follows {earlier_steps[awaited].action}, which never started"
-    elif step.after_link not in fired_links:
+    if step.after_link is not None and step.after_link not in fired_links:
         return f"its trigger, link {step.after_link}, never fired"
+
+    awaited = _awaited_step(step, earlier_steps)
+    if awaited is not None and awaited not in attempted:
+        return f"it follows {earlier_steps[awaited].action}, which never started"
     return "the run ended before it was due"
 
 
 def _awaited_step(step: StoredStep, earlier_steps: Sequence[StoredStep]) -> int | None:
-    """Return the number of the step that this one waits for. By default, it is the previous one."""
+    """Return the number of the step that this one waits for, if it waits for any."""
+    if step.after_link is not None or not earlier_steps:
+        return None
+
     name = step.after_action or step.after_end_of
-    for number in reversed(range(len(earlier_steps))):
-        if not name or earlier_steps[number].action == name:
-            return number
-    return None
+    if not name:
+        return len(earlier_steps) - 1  # By default, a step follows the previous one.
+    namesakes = [number for number, earlier in enumerate(earlier_steps) if earlier.action == name]
+    return max(namesakes, default=None)
 
 
 def inconclusive_reasons(actions: Sequence[ActionResult]) -> list[str]:

@@ -1,18 +1,19 @@
 """Measures the blast radius of a run with several clusters: which pods stopped answering users.
 
-Frequent `answers` events list the pods that have answered a request. A pod of the steady phase and
-its successive replacements form one *lineage*, and count as one pod. So the gap of an evicted pod
-ends when its replacement answers.
+Every few seconds, an `answers` event lists the pods that have answered a request. A pod is *down*
+if it has a gap, which is a long time without an answer. A pod and its successive replacements count
+as one pod, so the gap of an evicted pod ends when its replacement answers.
 """
 
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import Field
 
 from lab.checkers.links.nodes_not_ready import ready_intervals
+from lab.checkers.node_losses import running_pods
 from lab.checkers.periods import Period, length_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
@@ -25,8 +26,9 @@ REQUESTS_PER_GAP_MIN = 9.0
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
 
-NO_REPLACEMENT = ""
-"""No pod has this name, so a lineage that ends with it never answers again."""
+
+MISSING_POD = "(missing)"
+"""A replacement that was never created. Like any pod that does not run, it has no answers."""
 
 _Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
 
@@ -72,6 +74,19 @@ class BlastRadius(VerdictPart):
     clusters: list[ClusterResult]
 
 
+class _FollowedPod(NamedTuple):
+    """Holds what happened to one pod of the steady phase and to its replacements.
+
+    If the pod was removed, `replaced_at_s` is the first answer of its last replacement, or else the
+    end of the run.
+    """
+
+    name: str
+    node: str
+    gaps_s: list[Period]
+    replaced_at_s: float | None
+
+
 def measure_blast_radius(history: History, times: RunTimes) -> BlastRadius | None:
     """Return the blast radius, or None with one cluster or if there are `unknown_reasons`."""
     nodes_by_cluster = _app_nodes_by_cluster(history)
@@ -89,11 +104,11 @@ def measure_blast_radius(history: History, times: RunTimes) -> BlastRadius | Non
         for name in event["pods"]:
             answers_s[name].append(event.at_s)
 
-    clusters = [
-        _judge_cluster(history, times, number, nodes, hit_nodes, answers_s)
-        for number, nodes in enumerate(nodes_by_cluster, start=1)
-        if nodes
-    ]
+    clusters = []
+    for number, nodes in enumerate(nodes_by_cluster, start=1):
+        if nodes:
+            followed = _follow_pods(history, times, number, answers_s)
+            clusters.append(_judge_cluster(history, times, number, nodes, followed, hit_nodes))
 
     pods = [pod for cluster in clusters for pod in cluster.pod_results]
     not_hit = [pod for pod in pods if not pod.hit]
@@ -134,42 +149,78 @@ def _app_nodes_by_cluster(history: History) -> list[list[str]]:
     return list(settings.get("app_nodes_by_cluster", ()))
 
 
+def _follow_pods(
+    history: History, times: RunTimes, cluster: int, answers_s: Mapping[str, list[float]]
+) -> list[_FollowedPod]:
+    """Follow each pod that ran in the cluster at the end of the steady phase."""
+    events = [event for event in history.events_of("pod") if event.get("cluster") == cluster]
+    running = running_pods(event for event in events if event.at_s < times.steady_end_s)
+    replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
+
+    followed = []
+    for node, original in sorted((str(event.get("node")), event["pod"]) for event in running):
+        last = original
+        answered_s = list(answers_s.get(original, ()))
+        while last in replacements:
+            last = replacements.pop(last)
+            answered_s += answers_s.get(last, ())
+
+        pauses_s = _pauses_between(sorted(answered_s), times)
+        gaps_s = [pause_s for pause_s in pauses_s if length_s(pause_s) > POD_DOWN_AFTER_S]
+        replaced_at_s = None
+        if last != original:
+            replaced_at_s = min(answers_s.get(last, ()), default=times.end_s)
+        followed.append(_FollowedPod(original, node, gaps_s, replaced_at_s))
+    return followed
+
+
+def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
+    """Map each pod that was removed to its replacement, or else to `MISSING_POD`."""
+    removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
+    removed = dict.fromkeys(event["pod"] for event in removals)
+
+    # A ReplicaSet does not name the pairs, so they are matched in order.
+    created = iter([event["pod"] for event in events if event["change"] == "created"])
+    return {pod: next(created, MISSING_POD) for pod in removed}
+
+
+def _pauses_between(moments_s: Sequence[float], times: RunTimes) -> list[Period]:
+    """Split the time from the steady phase to the end of the run at these moments."""
+    return list(pairwise([times.steady_end_s, *moments_s, times.end_s]))
+
+
 def _judge_cluster(
     history: History,
     times: RunTimes,
     number: int,
     nodes: Sequence[str],
+    followed: Sequence[_FollowedPod],
     hit_nodes: Collection[str],
-    answers_s: Mapping[str, list[float]],
 ) -> ClusterResult:
-    """Find the gaps of one cluster's pods, and judge the cluster by the end of its last trouble."""
-    events = [event for event in history.events_of("pod") if event.get("cluster") == number]
-    replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
-
-    pods = []
-    trouble_ends_s = []
-    for node, pod in _steady_pods(events, times):
-        lineage = _pop_lineage(pod, replacements)
-        answered_s = sorted(at_s for name in lineage for at_s in answers_s.get(name, ()))
-        pauses_s = _pauses_between(answered_s, times)
-        gaps_s = [pause_s for pause_s in pauses_s if length_s(pause_s) > POD_DOWN_AFTER_S]
-        pods.append(PodResult(pod=pod, node=node, hit=node in hit_nodes, gaps_s=gaps_s))
-
-        # Even without a gap, the trouble lasts until the last replacement has answered.
-        trouble_ends_s += [end_s for _, end_s in gaps_s]
-        if lineage[-1] != pod:
-            trouble_ends_s.append(min(answers_s.get(lineage[-1], ()), default=times.end_s))
-
+    """Judge a cluster by the time at which its last node, gap or replacement was in order again."""
     lost_until_s = _lost_nodes_until_s(history, times, nodes)
-    trouble_end_s = max([*trouble_ends_s, *lost_until_s.values()], default=None)
+    trouble_ends_s = list(lost_until_s.values())
+    for pod in followed:
+        trouble_ends_s += [end_s for _, end_s in pod.gaps_s]
+        if pod.replaced_at_s is not None:
+            trouble_ends_s.append(pod.replaced_at_s)
 
-    outcome: _Outcome = "unaffected"
+    outcome: _Outcome
     recovered_after_s = None
-    if trouble_end_s is not None:
-        outcome = _outcome(times.end_s - trouble_end_s, history.experiment.recovery_stable_s)
-        if outcome == "recovered":
-            recovered_after_s = round(trouble_end_s - times.steady_end_s, 1)
+    if not trouble_ends_s:
+        outcome = "unaffected"
+    elif max(trouble_ends_s) >= times.end_s:
+        outcome = "not recovered"
+    elif times.end_s - max(trouble_ends_s) < history.experiment.recovery_stable_s:
+        outcome = "may have recovered"
+    else:
+        outcome = "recovered"
+        recovered_after_s = round(max(trouble_ends_s) - times.steady_end_s, 1)
 
+    pods = [
+        PodResult(pod=pod.name, node=pod.node, hit=pod.node in hit_nodes, gaps_s=pod.gaps_s)
+        for pod in followed
+    ]
     return ClusterResult(
         cluster=number,
         app_nodes=len(nodes),
@@ -182,39 +233,10 @@ def _judge_cluster(
     )
 
 
-def _steady_pods(events: Sequence[Event], times: RunTimes) -> list[tuple[str, str]]:
-    """Return the node and name of each pod that ran when the steady phase ended, sorted."""
-    last_events = {event["pod"]: event for event in events if event.at_s < times.steady_end_s}
-    running = [event for event in last_events.values() if event["change"] == "running"]
-    return sorted((str(event.get("node")), event["pod"]) for event in running)
-
-
-def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
-    """Map each pod that was removed to its replacement, or else to `NO_REPLACEMENT`."""
-    removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
-    removed = dict.fromkeys(event["pod"] for event in removals)
-
-    # A ReplicaSet does not name the pairs, so they are matched in order.
-    created = iter([event["pod"] for event in events if event["change"] == "created"])
-    return {pod: next(created, NO_REPLACEMENT) for pod in removed}
-
-
-def _pop_lineage(pod: str, replacements: dict[str, str]) -> list[str]:
-    """Return the pod and its successive replacements, which are removed from `replacements`."""
-    lineage = [pod]
-    while lineage[-1] in replacements:
-        lineage.append(replacements.pop(lineage[-1]))
-    return lineage
-
-
-def _pauses_between(moments_s: Sequence[float], times: RunTimes) -> list[Period]:
-    """Split the time from the steady phase to the end of the run at these moments."""
-    return list(pairwise([times.steady_end_s, *moments_s, times.end_s]))
-
-
 def _lost_nodes_until_s(
     history: History, times: RunTimes, nodes: Sequence[str]
 ) -> dict[str, float]:
+    """Return the end of the last NotReady period of each node that had one."""
     intervals = ready_intervals(history, times.end_s)
 
     lost_until_s = {}
@@ -223,12 +245,6 @@ def _lost_nodes_until_s(
             if state.is_lost and times.is_judged(state.end_s):
                 lost_until_s[node] = state.end_s
     return lost_until_s
-
-
-def _outcome(stable_s: float, needed_s: float) -> _Outcome:
-    if stable_s <= 0:
-        return "not recovered"
-    return "recovered" if stable_s >= needed_s else "may have recovered"
 
 
 def _count_down(pods: Sequence[PodResult]) -> int:

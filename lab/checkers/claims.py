@@ -7,7 +7,8 @@ changes the verdict. The *release* is the moment at which the last fault is heal
 
 from pydantic import Field
 
-from lab.checkers.links.consul_slow import agent_reads, p99_ms_between
+from lab.checkers.consul_latency import p99_ms_between
+from lab.checkers.consul_reads import agent_reads
 from lab.checkers.links.nodes_not_ready import nodes_not_ready_since
 from lab.checkers.links.pods_evicted import count_original_pods
 from lab.checkers.members import gone_members, gone_share, steady_pool_size
@@ -67,8 +68,8 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     minimums_reached = [
         lost_nodes >= LOST_NODES_MIN,
         evicted_share >= EVICTED_SHARE_MIN,
-        (slowdown or 0) >= READ_SLOWDOWN_MIN,
-        (members_gone_share or 0) >= GONE_MEMBERS_SHARE_MIN,
+        slowdown is not None and slowdown >= READ_SLOWDOWN_MIN,
+        members_gone_share is not None and members_gone_share >= GONE_MEMBERS_SHARE_MIN,
     ]
     return Claims(
         nodes_not_ready_after_release=lost_nodes,

@@ -51,22 +51,24 @@ def lease_gaps(history: History) -> list[Sample]:
 
 
 def _without_jumps(gaps: Series, jumped_at_s: Collection[float]) -> Iterator[Sample]:
-    """Yield one node's gaps. From a jump until the next renewal, the run clock measures them."""
-    renewed_at_s = 0.0
-    is_distorted = False
+    """Yield one node's gaps. From a jump until the next renewal, the run clock measures them.
+
+    For example, samples 2 s apart with the gaps 1, 48, 50 and 1 become 1, 3, 5 and 1.
+    """
+    renewed_at_s = 0.0  # The last renewal that was measured without a jump.
+    includes_jump = False
     for gap in gaps:
         if gap.value is None:
             yield gap
             continue
 
-        # After a jump, the measured gap exceeds the true one until the lease is renewed.
+        # A gap includes the jump until it falls to the time since that renewal, or below.
         true_gap_s = gap.at_s - renewed_at_s
-        if is_distorted or gap.at_s in jumped_at_s:
-            is_distorted = gap.value > true_gap_s
-        if not is_distorted:
-            renewed_at_s = gap.at_s - gap.value
+        may_include_jump = includes_jump or gap.at_s in jumped_at_s
+        includes_jump = may_include_jump and gap.value > true_gap_s
 
-        if is_distorted and gap.value:
-            yield replace(gap, value=round(true_gap_s, 3))
+        if includes_jump:
+            yield replace(gap, value=round(true_gap_s, 3)) if gap.value else gap
         else:
+            renewed_at_s = gap.at_s - gap.value
             yield gap

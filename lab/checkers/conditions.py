@@ -1,7 +1,7 @@
-"""Judges a link that can fire for several reasons, such as "Vault down".
+"""Judges a *link*, which is one step of the cascade, that can happen in several ways.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-Each reason is a *condition*: a threshold on one series. The condition that began first gives the
+"Vault down", for example, *fires* if no instance is active, if one is sealed, or if logins fail.
+Each of these is a `Condition`: a threshold on one series. The condition that began first gives the
 link its time. The link has recovered when all conditions that were met are over.
 """
 
@@ -27,9 +27,10 @@ class Condition:
         description: a clause for the link's reason, with `{peak}` for the largest value.
         sustained_s: how long the series must stay at the threshold.
         began_at_s: returns when the problem began, given the sample that met the condition.
-        summary: the description for a run's summary, with "Vault" for "it". It is optional.
-        explained_by: the numbers of the links that can cause the condition, the likeliest first.
-            It may be empty. If it is not given, the `Link.causes` apply.
+        summary: a description that names its subject, such as "a Vault instance was sealed". A
+            run's summary uses it if it is given.
+        explained_by: the numbers of the links that can cause this condition, the likeliest first.
+            They override the `Link.causes`.
     """
 
     series: Series
@@ -41,19 +42,6 @@ class Condition:
     summary: str = ""
     explained_by: Sequence[int] | None = None
 
-    def first_sample(self) -> Sample | None:
-        """Return the sample that met the condition, or None if it was never met."""
-        crossing = first_crossing(self.series, self.threshold, self.sustained_s)
-        if crossing is None:
-            return None
-
-        # Several samples can have the same time and target, so the value is tested again.
-        for sample in self.series:
-            is_at_crossing = sample.at_s == crossing.at_s and sample.target == crossing.target
-            if is_at_crossing and (sample.value or 0) >= self.threshold:
-                return sample
-        return None
-
     def with_peak(self, text: str) -> str:
         """Return the description or the summary with `{peak}` filled in."""
         peak = peak_value(self.series) or 0
@@ -61,7 +49,9 @@ class Condition:
 
 
 @dataclass(frozen=True, slots=True)
-class _MetCondition:
+class _Breach:
+    """Holds a condition that was met, when its problem began, and when it was over, if ever."""
+
     condition: Condition
     began_at_s: float
     recovered_at_s: float | None
@@ -74,40 +64,45 @@ def judge_conditions(
 
     The `fields`, such as `peak` and `evidence`, become part of the result in either case.
     """
-    all_met = []
-    for condition in conditions:
-        sample = condition.first_sample()
-        if sample:
-            over_s = recovery_time_s(condition.series, condition.recovery_threshold, sample.at_s)
-            all_met.append(_MetCondition(condition, condition.began_at_s(sample), over_s))
-    if not all_met:
+    breaches = _find_breaches(conditions)
+    if not breaches:
         return link.result("quiet", quiet_reason, **fields)
 
-    all_met.sort(key=lambda met: met.began_at_s)
-    first = all_met[0].condition
+    first = breaches[0].condition
     evidence = dict(fields.pop("evidence", {}))
     evidence["first_condition"] = first.with_peak(first.summary or first.description)
     if first.explained_by is not None:
         evidence["explained_by"] = list(first.explained_by)
 
+    clauses = [breach.condition.with_peak(breach.condition.description) for breach in breaches]
     return link.result(
         "fired",
-        "; ".join(met.condition.with_peak(met.condition.description) for met in all_met),
-        fired_at_s=times.firing_time_s(all_met[0].began_at_s),
-        recovered_at_s=latest_time_s([met.recovered_at_s for met in all_met]),
+        "; ".join(clauses),
+        fired_at_s=times.firing_time_s(breaches[0].began_at_s),
+        recovered_at_s=latest_time_s([breach.recovered_at_s for breach in breaches]),
         evidence=evidence,
         **fields,
     )
 
 
+def _find_breaches(conditions: Sequence[Condition]) -> list[_Breach]:
+    """Return the conditions that were met, in the order in which their problems began."""
+    breaches = []
+    for condition in conditions:
+        if sample := first_crossing(condition.series, condition.threshold, condition.sustained_s):
+            over_s = recovery_time_s(condition.series, condition.recovery_threshold, sample.at_s)
+            breaches.append(_Breach(condition, condition.began_at_s(sample), over_s))
+    return sorted(breaches, key=lambda breach: breach.began_at_s)
+
+
 def passed_age_at_s(age: Sample, threshold_s: float) -> float:
-    """Return when an age in seconds passed the threshold, given a later sample of that age."""
+    """Return when an age passed the threshold. An age of 20 s at 100 s passed 15 s at 95 s."""
     excess_s = (age.value or 0) - threshold_s
     return age.at_s - excess_s
 
 
 def consecutive_failures(requests: Series) -> list[Sample]:
-    """Return the number of failures in a row at each request. An answer resets it to 0."""
+    """Return the failures in a row at each request. Latencies of None, None, 8 give 1, 2, 0."""
     streaks = []
     failures = 0
     for request in requests:

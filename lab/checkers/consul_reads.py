@@ -1,28 +1,30 @@
-"""Selects the reads that say something about Consul.
+"""Selects the probes' reads that say something about Consul.
 
-A read can also fail for a reason on the way: the pod that it was sent to is gone or starting, or
-the port that leads from this machine to the servers was closed. Such reads must not count as a slow
-Consul. A read is *bad* if it is slow or gets no answer. Its value is its duration in ms.
+One probe reads from Consul's servers, and another reads through the Consul agent of a random pod.
+A sample is one read, with its duration in ms. It is *bad* if it is slow or gets no answer.
+
+A read can also be bad for a reason on the way: the pod is gone or starting, or the port that leads
+from this machine to the servers was closed. Such reads must not count as a slow Consul.
 """
 
 import math
 from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
 from itertools import takewhile
 from operator import attrgetter
 
-from lab.checkers.series import (
-    Series,
-    attempted_samples,
-    present_values,
-    samples_between,
-    sliding_windows,
-)
+from lab.checkers.series import Series, attempted_samples, peak_value, sliding_windows
+from lab.core.nodes import CAP_PERIOD_S
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
 from lab.history.planned_losses import PlannedLoss, find_node_stops
 
-READ_TIMEOUT_S = TIMED_OUT_MS["agent_read_ms"] / 1000
+READ_TIMEOUT_MS = TIMED_OUT_MS["agent_read_ms"]
+READ_WINDOW_S = 20
+"""A sliding window of this length has about 30 reads, and is much shorter than the flood."""
+SLOW_READ_MS_MIN = 250
+"""Users do not notice a shorter read, and a throttled node stalls for up to 100 ms."""
 REFUSED_READS_MIN = 3
 """The servers' port on this machine was closed if the run ends with this many refused reads."""
 
@@ -30,7 +32,8 @@ REFUSED_READS_MIN = 3
 def reads_at_servers(history: History) -> list[Sample]:
     """Return the reads at Consul's servers, up to the time at which their port was closed."""
     reads = attempted_samples(history, "consul_read_ms")
-    return samples_between(reads, 0, port_closed_at_s(history) or math.inf)
+    closed_s = port_closed_at_s(history) or math.inf
+    return [read for read in reads if 0 <= read.at_s < closed_s]
 
 
 def port_closed_at_s(history: History) -> float | None:
@@ -41,57 +44,64 @@ def port_closed_at_s(history: History) -> float | None:
     return refused[-1].at_s if len(refused) >= REFUSED_READS_MIN else None
 
 
+def agent_reads(history: History) -> list[Sample]:
+    """Return the reads through agents, without the bad ones that the state of a pod explains.
+
+    The probe does not know which pod a read went to. So if a tenth of the pods is ending or
+    starting, a tenth of the reads in each window may be bad, and these reads are left out.
+    """
+    slow_ms = slow_read_ms_min(history)
+    bad_at_servers = [read for read in reads_at_servers(history) if _is_bad(read, slow_ms)]
+    changing_shares = _changing_pod_shares(history)
+    stops = find_node_stops(history)
+
+    attempts = attempted_samples(history, "agent_read_ms")
+    reads = [read for read in attempts if not found_no_agent(read)]
+
+    kept = []
+    for read, window in zip(reads, sliding_windows(reads, READ_WINDOW_S), strict=True):
+        # If the servers had trouble at the same time, Consul is the cause whatever the pods did.
+        if not _is_bad(read, slow_ms) or _has_sample_near(bad_at_servers, read):
+            kept.append(read)
+            continue
+
+        shares = _within(changing_shares, read.at_s - READ_WINDOW_S, read.at_s)
+        explained_count = math.ceil((peak_value(shares) or 0.0) * len(window))
+        bad_count = sum(_is_bad(recent, slow_ms) for recent in window)
+        if bad_count > explained_count and not _may_have_gone_to_stopped_node(read, stops):
+            kept.append(read)
+    return kept
+
+
+def slow_read_ms_min(history: History) -> float:
+    """Return `SLOW_READ_MS_MIN`, scaled to the period over which this run throttles a node."""
+    return SLOW_READ_MS_MIN * history.experiment.shape.cap_period_s / CAP_PERIOD_S
+
+
 def found_no_agent(read: Sample | Event) -> bool:
     """Return whether a read failed because its pod or agent was gone, before it reached Consul."""
     return read.reason_code in (ReasonCode.REFUSED, ReasonCode.DISCONNECTED)
 
 
-def reads_that_reached_consul(history: History, slow_ms: float, window_s: float) -> list[Sample]:
-    """Return the reads through agents, without the bad ones that the state of a pod explains.
-
-    The probe does not know which pod a read went to. So if a share of the pods is ending or
-    starting, that share of the reads in each window may be bad, and these reads are left out.
-
-    Args:
-        history: the run.
-        slow_ms: the duration from which a read is slow.
-        window_s: the length of the sliding window.
-    """
-
-    def is_bad(read: Sample) -> bool:
-        return read.value is None or read.value >= slow_ms
-
-    bad_at_servers = [read for read in reads_at_servers(history) if is_bad(read)]
-    changing_shares = _changing_pod_share(history)
-    stops = find_node_stops(history)
-
-    def is_explained(read: Sample, window: Series) -> bool:
-        if not is_bad(read):
-            return False
-        # If the servers had trouble at the same time, Consul is the cause after all.
-        if _within(bad_at_servers, read.at_s - READ_TIMEOUT_S, read.at_s + READ_TIMEOUT_S):
-            return False
-        # The probe's Service keeps routing to the dead pods of a stopped node.
-        if read.value is None and any(_overlaps_stop(read, stop) for stop in stops):
-            return True
-
-        # The pods that are ending or starting explain their share of the window's reads.
-        shares = present_values(_within(changing_shares, read.at_s - window_s, read.at_s))
-        bad_reads_allowed = math.ceil(max(shares, default=0.0) * len(window))
-        return sum(map(is_bad, window)) <= bad_reads_allowed
-
-    attempts = attempted_samples(history, "agent_read_ms")
-    reads = [read for read in attempts if not found_no_agent(read)]
-    windows = zip(reads, sliding_windows(reads, window_s), strict=True)
-    return [read for read, window in windows if not is_explained(read, window)]
+def _is_bad(read: Sample, slow_ms: float) -> bool:
+    return read.value is None or read.value >= slow_ms
 
 
-def _overlaps_stop(read: Sample, stop: PlannedLoss) -> bool:
+def _has_sample_near(series: Series, read: Sample) -> bool:
+    timeout_s = READ_TIMEOUT_MS / 1000
+    return bool(_within(series, read.at_s - timeout_s, read.at_s + timeout_s))
+
+
+def _may_have_gone_to_stopped_node(read: Sample, stops: Sequence[PlannedLoss]) -> bool:
+    """Return whether a read failed while its Service still routed to a stopped node's pods."""
+    if read.value is not None:
+        return False
     sent_s = read.started_s or read.at_s
-    return stop.fault.injected_s <= read.at_s and sent_s <= stop.fault.healed_s
+    faults = [stop.fault for stop in stops]
+    return any(fault.injected_s <= read.at_s and sent_s <= fault.healed_s for fault in faults)
 
 
-def _changing_pod_share(history: History) -> list[Sample]:
+def _changing_pod_shares(history: History) -> list[Sample]:
     """Return the share of the pods that are ending or starting, at the samples that have any."""
     pending = {pods.at_s: pods.value or 0.0 for pods in history.samples("pods_pending")}
     terminating = {pods.at_s: pods.value or 0.0 for pods in history.samples("pods_terminating")}

@@ -4,7 +4,8 @@ The judge runs its checks through `Crashes.attempt`, and goes on without the res
 crashed. The verdict then names each crash, and never says that the platform stayed healthy.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from functools import wraps
 from typing import Any, TypeVar
 
 CRASHED = "crashed"
@@ -26,14 +27,19 @@ class Crashes:
     def __init__(self) -> None:
         self.reasons: list[str] = []
 
-    def attempt(self, check: Callable[..., T], *arguments: Any, name: str = "") -> T | None:
-        """Return `check(*arguments)`, or None if it crashed.
-
-        The sentence about a crash uses `name`, or by default the name of the function.
-        """
+    def attempt(self, check: Callable[..., T], *arguments: Any) -> T | None:
+        """Return `check(*arguments)`, or None if it crashed."""
         try:
             return check(*arguments)
         except Exception as error:  # noqa: BLE001  # The verdict is unknown, and names the cause.
-            name = name or check.__name__
-            self.reasons.append(f"the check {name} crashed: {describe_crash(error)}")
+            self.reasons.append(f"the check {check.__name__} crashed: {describe_crash(error)}")
             return None
+
+    def collect(self, check: Callable[..., Iterable[T]], *arguments: Any) -> list[T]:
+        """Return everything that `check(*arguments)` yields, or nothing if it crashed."""
+
+        @wraps(check)
+        def run_to_end() -> list[T]:
+            return list(check(*arguments))
+
+        return self.attempt(run_to_end) or []

@@ -37,13 +37,11 @@ def contradicts_expectation(
     links: Sequence[LinkResult], neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
 ) -> bool:
     """Return whether the links, their order or the neighbour are not as expected, beyond doubt."""
-    fired = {result.link for result in links if result.status == "fired"}
-    in_doubt = {result.link for result in links if _is_in_doubt(result)}
-    if set(expected.links) - fired - in_doubt:
-        return True
-
-    expected_links = [result for result in links if result.link in expected.links]
-    if out_of_order_reasons(expected_links):
+    results = [result for result in links if result.link in expected.links]
+    fired = {result.link for result in results if result.status == "fired"}
+    in_doubt = {result.link for result in results if _is_in_doubt(result)}
+    missed = set(expected.links) - fired - in_doubt
+    if missed or out_of_order_reasons(results):
         return True
     return not _is_neighbour_as_expected(neighbour, expected)
 

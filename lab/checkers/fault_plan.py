@@ -30,12 +30,7 @@ only while it is full."""
 
 @dataclass(frozen=True, slots=True)
 class Shortfall:
-    """Describes one way in which a fault did clearly less than planned.
-
-    Args:
-        reason: what the fault did, and what was planned.
-        since_s: the time from which the run was milder than its plan, on the run clock.
-    """
+    """Says how a fault did less than planned, and from when on that made the run milder."""
 
     reason: str
     since_s: float
@@ -79,6 +74,7 @@ def _compare_with_plan(fault: InjectedFault, plan: Fault, times: RunTimes) -> It
 
 def _describe_missed_packets(fault: InjectedFault) -> str | None:
     """Return a sentence if a network fault let too many packets pass without delay or loss."""
+    # The fault counts the packets that it delayed ("held"), dropped, or passed on at once.
     missed = fault.measured.get("not_held", 0)
     caught = fault.measured.get("held", 0) + fault.measured.get("dropped", 0)
     total = caught + missed
@@ -90,15 +86,20 @@ def _describe_missed_packets(fault: InjectedFault) -> str | None:
 
 
 def _find_plan(history: History, fault: InjectedFault) -> Fault | None:
-    entries = history.experiment.faults
-    if fault.number is not None:  # The number is the fault's index in the experiment.
-        if fault.number < len(entries) and entries[fault.number].fault == fault.name:
-            return _parse_plan(entries[fault.number])
-        return None
+    """Return the experiment's entry for an injected fault. The fault's number is its index."""
+    if fault.number is None:
+        return _find_plan_by_order(history, fault)
 
-    # Without a number, the faults of one name are paired with their plans in order of time.
-    parsed = [_parse_plan(entry) for entry in entries if entry.fault == fault.name]
-    plans = [plan for plan in parsed if plan]
+    entries = history.experiment.faults
+    if fault.number < len(entries) and entries[fault.number].fault == fault.name:
+        return _parse_plan(entries[fault.number])
+    return None
+
+
+def _find_plan_by_order(history: History, fault: InjectedFault) -> Fault | None:
+    """Pair the first injection of a name with the earliest plan of that name, and so on."""
+    entries = [entry for entry in history.experiment.faults if entry.fault == fault.name]
+    plans = [plan for plan in map(_parse_plan, entries) if plan]
     plans.sort(key=lambda plan: plan.inject_at_s)
 
     namesakes = [injected for injected in history.faults if injected.name == fault.name]

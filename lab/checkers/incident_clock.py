@@ -38,12 +38,7 @@ def name_first_fault(effects: Collection[str]) -> str:
 
 @dataclass(frozen=True, slots=True)
 class IncidentClock:
-    """Counts seconds from one event of a run.
-
-    Args:
-        zero_s: the time of that event on the run clock.
-        event: the name of that event, such as "Kafka's return".
-    """
+    """Counts seconds from one `event`, such as "Kafka's return", at `zero_s` on the run clock."""
 
     zero_s: float
     event: str
@@ -68,7 +63,8 @@ class IncidentClock:
         # the time at which Kafka returns in that other run.
         flood_s = history.phase_span_s("flood")
         if flood_s and length_s(flood_s) >= FLOOD_PHASE_S_MIN:
-            return cls(flood_s[0], FLOOD_START)
+            begin_s, _ = flood_s
+            return cls(begin_s, FLOOD_START)
         return cls(times.steady_end_s, STEADY_END)
 
     def describe(self, at_s: float) -> str:

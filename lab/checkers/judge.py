@@ -52,11 +52,7 @@ from lab.history.history import History
 
 
 def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
-    """Return the verdict on a stored run.
-
-    Args:
-        history: the events of the run.
-        requests: the users' requests, or None if they are missing or unreadable.
+    """Return the verdict on a stored run. `requests` is None if that file is missing or damaged.
 
     Raises:
         Refused: the history has no opening event.
@@ -71,8 +67,8 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
 
     evidence = _collect_evidence(history, times, measured.links, crashes)
     figures = _collect_figures(run, times, crashes)
-    warnings = [warning for check in WARNINGS for warning in _run_check(check, run, crashes)]
-    missed_links = _run_check(explain_missed_links, run, crashes)
+    warnings = _collect_sentences(WARNINGS, run, crashes)
+    missed_links = _collect_sentences([explain_missed_links], run, crashes)
 
     # All checks have run, so all crashes are known.
     crash_doubts = _crash_doubts(measured.links, crashes)
@@ -84,16 +80,17 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     if times:
         reasons += chain_reasons(run.links, evidence.neighbour, expected) + missed_links
 
+    # A run that looks as expected only counts as such if no doubt was raised.
     is_contradicted = failures or contradicts_expectation(run.links, evidence.neighbour, expected)
-    could_be_as_expected = answer == expected.verdict and not is_contradicted
+    looks_as_expected = answer == expected.verdict and not is_contradicted
     return Verdict.model_validate(
         {
             "experiment": history.experiment.name,
             "status": read_end_status(history).status,
             "verdict": answer,
             "expected": expected,
-            "as_expected": could_be_as_expected and not doubts,
-            "expectation_unknown": could_be_as_expected and bool(doubts),
+            "as_expected": looks_as_expected and not doubts,
+            "expectation_unknown": looks_as_expected and bool(doubts),
             "reasons": reasons,
             "doubts": doubts,
             "warnings": warnings,
@@ -122,7 +119,7 @@ def _measure_run(
     logs = read_log_accounting(history)
     lost_lines = logs.lost if logs else None
     recovery = crashes.attempt(judge_recovery, history, links, requests, lost_lines)
-    limits = crashes.attempt(check_limits, history, times, requests) or []
+    limits = crashes.collect(check_limits, history, times, requests)
 
     run = MeasuredRun(
         history=history,
@@ -207,6 +204,7 @@ def _worst_answer(
 
 
 def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
+    """Return the run with its doubted results made unknown, and the answer that follows."""
     experiment = measured.history.experiment
     links = doubt_links(measured.links, doubts.results)
     limits = doubt_limits(measured.limits, doubts.results)
@@ -225,8 +223,8 @@ def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
     )
 
 
-def _run_check(check: Check, run: MeasuredRun, crashes: Crashes) -> list[str]:
-    return crashes.attempt(lambda: list(check(run)), name=check.__name__) or []
+def _collect_sentences(checks: Sequence[Check], run: MeasuredRun, crashes: Crashes) -> list[str]:
+    return [sentence for check in checks for sentence in crashes.collect(check, run)]
 
 
 def _crash_doubts(links: Sequence[LinkResult], crashes: Crashes) -> list[DoubtResult]:
@@ -277,7 +275,7 @@ def _collect_figures(
     figures: dict[str, object] = {
         "metastable": lasting_failure or Metastable(verdict=None, reason="its check crashed"),
         "backlog": crashes.attempt(measure_backlog, history),
-        "shippers": crashes.attempt(shipper_results, history, times) or [],
+        "shippers": crashes.collect(shipper_results, history, times),
         "requests": None,
     }
 
@@ -295,20 +293,17 @@ def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metast
     measured_links = [result.as_measured() for result in links]
     fired = metastable.fired_platform_links(measured_links)
 
-    is_lasting = None  # The verdict stores "unknown" as null.
+    # To rule out a lasting failure, the whole platform must have recovered, not just the links.
+    status = link.status
     reason = link.reason
-    if link.status == "fired":
-        is_lasting = True
-    elif link.status == "quiet":
-        # To rule out a lasting failure, the whole platform must have recovered, not just the links.
-        recovery = measure_recovery(history, measured_links) if fired else None
+    if status == "quiet" and fired:
+        recovery = measure_recovery(history, measured_links)
         if recovery and recovery.status != "recovered":
+            status = "unknown"
             reason += f", but {recovery.reason}"
-        else:
-            is_lasting = False
 
     return Metastable(
-        verdict=is_lasting,
+        verdict={"fired": True, "quiet": False}.get(status),  # Null stands for unknown.
         reason=reason,
         judged_at_s=link.evidence.get("judged_at_s"),
         recovered_at_s=latest_time_s([result.recovered_at_s for result in fired]),

@@ -1,8 +1,8 @@
-"""Returns the samples that a limit judges.
+"""Returns the samples with which a *limit*, an SLO on one series, is checked.
 
-A *limit* is an SLO on one series. Many series are read as they are stored, but some are computed,
-and those of several *targets*, such as nodes, may be combined. The computations are the same as for
-the summary of a run, so that a limit and the summary never disagree.
+Many series are read as they are stored. Others are computed from events, or combine several
+*targets*, such as nodes. The computations are the same as for the summary of a run, so that a limit
+and the summary never disagree.
 """
 
 from collections import defaultdict
@@ -10,10 +10,11 @@ from collections.abc import Sequence
 from itertools import pairwise
 from operator import attrgetter
 
-from lab.checkers.consul_reads import reads_at_servers
+from lab.checkers.consul_latency import SLOW_READS_MIN, capped_p99, higher_p99
+from lab.checkers.consul_reads import READ_WINDOW_S, agent_reads, reads_at_servers
 from lab.checkers.failover import failover_samples
-from lab.checkers.links import consul_slow, deploys_failed, nodes_not_ready, vault_down
-from lab.checkers.periods import Period
+from lab.checkers.links import deploys_failed, nodes_not_ready, vault_down
+from lab.checkers.periods import Period, clip_periods
 from lab.checkers.run_times import RunTimes
 from lab.checkers.running_nodes import samples_of_running_nodes
 from lab.checkers.series import (
@@ -25,7 +26,7 @@ from lab.checkers.series import (
     present_values,
     samples_between,
     sliding_windows,
-    with_timeouts_as_values,
+    with_failures_as_timeouts,
 )
 from lab.core.series import TIMED_OUT_MS
 from lab.core.series_types import SeriesDefinition
@@ -35,7 +36,7 @@ from lab.history.history import History, Sample
 def limited_samples(
     series: SeriesDefinition, history: History, times: RunTimes, period_s: Period
 ) -> list[Sample]:
-    """Return the samples of a period. Those of a counter are its increase since the begin."""
+    """Return the samples of a period. A counter starts at 0, so 40, 42, 45 becomes 0, 2, 5."""
     samples = _read_or_compute(series, history, times, period_s)
 
     # As in the rest of the verdict, the last moment of the run counts, except for requests.
@@ -56,13 +57,16 @@ def _read_or_compute(
     samples: Sequence[Sample]
     match series.name:
         case "consul_p99_ms":
-            samples = _consul_p99_ms(history, period_s)
+            at_agents = _sliding_p99_ms(agent_reads(history), period_s)
+            at_servers = _sliding_p99_ms(reads_at_servers(history), period_s)
+            samples = higher_p99(at_agents, at_servers)
         case "pod_log_backlog_bytes":
             samples = attempted_samples(history, "log_backlog_bytes_max")
         case "lease_gap_s":
             samples = samples_of_running_nodes(history, "lease_gap_s")
         case "nodes_lost":
-            lost_at_s = nodes_not_ready.first_loss_times_s(history, times, since_s=period_s[0])
+            begin_s, _ = period_s
+            lost_at_s = nodes_not_ready.first_loss_times_s(history, times, since_s=begin_s)
             samples = [Sample(at_s, 1) for at_s in lost_at_s.values()]
         case "deploys_failed":
             deploys = deploys_failed.started_deploys(history)
@@ -79,6 +83,7 @@ def _read_or_compute(
 def _samples_by_definition(
     series: SeriesDefinition, history: History, times: RunTimes
 ) -> Sequence[Sample]:
+    """Return the samples of a series that needs no computation of its own."""
     if series.origin == "failover":
         return failover_samples(series.name, history, times.end_s)
     if series.is_counter:
@@ -90,37 +95,21 @@ def _samples_by_definition(
     return attempted_samples(history, series.name)
 
 
-def _consul_p99_ms(history: History, period_s: Period) -> list[Sample]:
-    """Return at each read the higher sliding p99 of the agents and the servers.
+def _sliding_p99_ms(all_reads: Sequence[Sample], period_s: Period) -> list[Sample]:
+    """Return the p99 of Consul's reads in a sliding window. Only the reads of the period count."""
+    reads = samples_between(all_reads, *period_s)
+    reads = with_failures_as_timeouts(reads, TIMED_OUT_MS["consul_p99_ms"])
 
-    Only the reads of the period count, also the failed ones.
-    """
-    places = []
-    for all_reads in (consul_slow.agent_reads(history), reads_at_servers(history)):
-        reads = samples_between(all_reads, *period_s)
-        reads = with_timeouts_as_values(reads, TIMED_OUT_MS["consul_p99_ms"], include_failures=True)
-
-        # Skip the first windows, in which a single slow read would be the p99, but keep one.
-        windows = list(sliding_windows(reads, consul_slow.READ_WINDOW_S))
-        windows = windows[consul_slow.SLOW_READS_MIN - 1 :] or windows[-1:]
-
-        p99s = [
-            Sample(window[-1].at_s, consul_slow.capped_p99(present_values(window)))
-            for window in windows
-        ]
-        places.append(p99s)
-    return consul_slow.highest_recent_values(places)
+    # Skip the first windows, in which a single slow read would be the p99, but keep at least one.
+    windows = list(sliding_windows(reads, READ_WINDOW_S))
+    windows = windows[SLOW_READS_MIN - 1 :] or windows[-1:]
+    return [Sample(window[-1].at_s, capped_p99(present_values(window))) for window in windows]
 
 
 def _vault_outages_s(history: History, times: RunTimes, period_s: Period) -> list[Sample]:
     """Return the length of each outage within the period, as a sample at its begin."""
-    outages = []
-    for outage_begin_s, outage_end_s in vault_down.outage_periods_s(history, times):
-        begin_s = max(outage_begin_s, period_s[0])
-        end_s = min(outage_end_s, period_s[1])
-        if begin_s < end_s:
-            outages.append(Sample(begin_s, end_s - begin_s))
-    return outages
+    outages_s = clip_periods(vault_down.outage_periods_s(history, times), period_s)
+    return [Sample(begin_s, end_s - begin_s) for begin_s, end_s in outages_s]
 
 
 def _increases(counts: Sequence[Sample]) -> list[Sample]:
@@ -137,7 +126,7 @@ def _increases(counts: Sequence[Sample]) -> list[Sample]:
 
 
 def _running_totals(increases: Sequence[Sample], series: SeriesDefinition) -> list[Sample]:
-    """Add up the increases of all targets, or else those of the target that has counted most."""
+    """Add up the increases. Unless the series sums its targets, the highest target counts."""
     total_by_target: defaultdict[str, float] = defaultdict(float)
     totals = []
     for increase in increases:

@@ -1,20 +1,18 @@
 """Checks the limits of an experiment.
 
-A *limit* is an SLO: a minimum or a maximum for one series in one period of the run. It is kept or
-broken. If samples are missing, what was seen can still break a limit, but cannot keep it, so the
-limit is then unknown.
-
-The samples come from a history that is called the `source` here. It is the run's own history, or,
-for a limit on the users' requests, one that is made from these requests. A sample's *target* is
-what was measured, such as a node. `times` is None if the steady phase never ended.
+A *limit* is an SLO: a minimum or a maximum for one series in one period of the run, such as "the
+p99 of `request_latency_ms` is at most 500 in the flood phase". It is kept or broken. If samples are
+missing, the rest can still break a limit, but cannot prove that it was kept, so it is unknown.
 """
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from statistics import fmean
-from typing import Literal, NamedTuple
+from typing import Literal
 
 from pydantic import Field
 
+from lab.checkers.failover import UNFINISHED
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.limit_samples import limited_samples
 from lab.checkers.periods import Period
@@ -28,6 +26,7 @@ from lab.checkers.series import (
     present_values,
     samples_between,
     sliding_windows,
+    timed_values,
 )
 from lab.checkers.shippers import worst_shipper_total
 from lab.checkers.sight import describe_gaps, describe_unseen_target, expected_targets
@@ -35,12 +34,14 @@ from lab.core.formatting import short_node
 from lab.core.requests import LoadRequest
 from lab.core.series import STATISTICS, split_statistic
 from lab.experiments.limits import Limit, format_value, unanswered_ms
-from lab.history.history import History, Sample
+from lab.history.history import History
 
+FAILED_SERIES = "requests_failed_ratio"
 FAILED_WINDOW_S = 10
-"""The maximum and the percentiles of `requests_failed_ratio` are taken over windows of this length.
+"""The maximum and the percentiles of `FAILED_SERIES` are taken over windows of this length.
 Chosen: it holds dozens of requests."""
 
+DIGITS_MIN = 3
 DIGITS_MAX = 12
 
 LimitStatus = Literal["kept", "broken", "unknown"]
@@ -80,16 +81,25 @@ class LimitResult(VerdictPart):
         return f"{self.status}, {self.figure}" if self.figure else self.status
 
 
-class _Judgement(NamedTuple):
-    status: LimitStatus
-    value: float | None
-    reason: str
+@dataclass(frozen=True, slots=True)
+class _Observation:
+    """Holds the samples of one limit's period, and the run that they come from.
+
+    `source` is the history that has the limit's series. For a limit on the users' requests, it is
+    made from these requests. Otherwise it is the run's own `history`.
+    """
+
+    history: History
+    times: RunTimes
+    period_s: Period
+    source: History
+    samples: Series
 
 
 def check_limits(
     history: History, times: RunTimes | None, requests: Sequence[LoadRequest] | None
 ) -> list[LimitResult]:
-    """Check every limit of the experiment, in its order."""
+    """Check every limit of the experiment. `times` is None if the steady phase never ended."""
     limits = history.experiment.limits
     reads_requests = any(limit.definition.origin == "requests" for limit in limits)
     request_history = requests_as_history(requests if reads_requests else None)
@@ -97,17 +107,7 @@ def check_limits(
     results = []
     for limit in limits:
         source = request_history if limit.definition.origin == "requests" else history
-        judgement = _judge_limit(limit, history, times, source)
-        result = LimitResult(
-            name=limit.name,
-            status=judgement.status,
-            series=limit.series,
-            value=judgement.value,
-            max=limit.max,
-            min=limit.min,
-            reason=judgement.reason,
-        )
-        results.append(result)
+        results.append(_check_limit(limit, history, times, source))
     return results
 
 
@@ -124,114 +124,35 @@ def checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> 
     return begin_s, min(times.steady_end_s + limit.to_s, times.end_s)
 
 
-def _judge_limit(
-    limit: Limit, history: History, times: RunTimes | None, source: History
-) -> _Judgement:
-    period_s = checked_period_s(limit, history, times)
-    if times is None or period_s is None:
-        if limit.during:
-            return _Judgement("unknown", None, f"the {limit.during} phase never began")
-        return _Judgement("unknown", None, "the steady phase never ended")
+def judged_value(limit: Limit, samples: Series) -> float:
+    """Return the value to compare with the bounds: a statistic such as the p99, or the worst."""
+    values = present_values(samples)
+    statistic = _statistic_of(limit)
+    if not statistic:
+        return _worst_value(limit, values)
 
-    series = limit.definition
-    if series.origin == "total":
-        return _judge_total(limit, history, times)
-
-    limit = _cut_to_end_of_run(limit, times)
-    samples = limited_samples(series, source, times, period_s)
-    if series.origin == "failover" and samples:
-        return _judge_failovers(limit, samples)
-
-    if not present_values(samples) or not _was_sampled(limit, source, period_s):
-        reason = f"there is no value of {series.name} {limit.describe_period()}"
-        return _Judgement("unknown", None, reason)
-
-    gap = _describe_missing_samples(limit, samples)
-    gap = gap or _describe_first_gap(limit, history, times, period_s, source)
-    return _judge_samples(limit, samples, gap, history, source)
+    share = STATISTICS[statistic]
+    if share is None:  # The mean is the only statistic that is no percentile.
+        return fmean(values)
+    if limit.definition.name == FAILED_SERIES:
+        # Each request is 0 or 1, so a percentile needs the shares of whole windows.
+        values = _failed_shares(samples)
+    return percentile(values, share)
 
 
-def _judge_samples(
-    limit: Limit, samples: Series, gap: str | None, history: History, source: History
-) -> _Judgement:
-    """Judge the samples. `gap` is a sentence about those that are missing, if any are."""
-    value, worst_sample = measure_limit(limit, samples)
-    has_several_targets = len(source.targets(limit.definition.name)) > 1
-    target = worst_sample.target if worst_sample and has_several_targets else None
-    reason = _describe_value(limit, value, target)
-
-    # A counter may have reached its minimum while it was not measured.
-    could_reach_min = gap is not None and _is_counter_below_min(limit, value)
-    if limit.is_broken_by(value) and not could_reach_min:
-        breach_s = _first_breach_s(limit, samples) if worst_sample else None
-        if breach_s is not None:
-            reason += f"; first at {IncidentClock.from_history(history).describe(breach_s)}"
-        return _Judgement("broken", value, reason)
-
-    if gap is not None:
-        return _Judgement("unknown", value, gap)
-    return _Judgement("kept", value, reason)
-
-
-def _judge_total(limit: Limit, history: History, times: RunTimes) -> _Judgement:
-    """Judge a figure that exists once for each shipper, such as its lost lines."""
-    total = worst_shipper_total(limit.definition.name, history, times)
-    if total is None:
-        return _Judgement("unknown", None, f"there is no value of {limit.series}")
-
-    figure = _format_measured(total.value, limit)
-    if not total.is_final:
-        figure = f"at least {figure}"
-    reason = f"{limit.series} was {figure}; allowed is {limit.describe_bounds()}"
-
-    if limit.is_broken_by(total.value):
-        return _Judgement("broken", total.value, reason)
-    if total.is_final:
-        return _Judgement("kept", total.value, reason)
-    return _Judgement("unknown", total.value, f"{reason}, but a shipper had not caught up")
-
-
-def _judge_failovers(limit: Limit, failovers: Series) -> _Judgement:
-    """Judge the durations of failovers. The sample of an unfinished failover has a reason."""
-    value, _ = measure_limit(limit, failovers)
-    reason = _describe_value(limit, value, target=None)
-
-    unfinished = sum(failover.reason is not None for failover in failovers)
-    if not unfinished:
-        return _Judgement("broken" if limit.is_broken_by(value) else "kept", value, reason)
-
-    # An unfinished failover takes longer than its sample says, so it can only break a maximum.
-    reason += f"; {unfinished} of {len(failovers)} failovers had not finished by the end of the run"
-    if limit.max is not None and value > limit.max:
-        return _Judgement("broken", value, reason)
-    return _Judgement("unknown", value, reason)
-
-
-def measure_limit(limit: Limit, points: Sequence[Sample]) -> tuple[float, Sample | None]:
-    """Return the value that the limit judges, and the sample that has it.
-
-    That is the worst sample. If the limit names a statistic, such as the p99, there is no sample.
-    """
+def _statistic_of(limit: Limit) -> str | None:
     series, statistic = split_statistic(limit.series)
-    values = present_values(points)
+    if series == FAILED_SERIES and not statistic:
+        return "mean"
+    return statistic
 
-    # Each request is 0 or 1, so any statistic but the mean needs the shares of windows.
-    if series == "requests_failed_ratio":
-        statistic = statistic or "mean"
-        if statistic != "mean":
-            values = _failed_shares(points)
 
-    if statistic:
-        share = STATISTICS[statistic]
-        value = fmean(values) if share is None else percentile(values, share)
-        return value, None
+def _worst_value(limit: Limit, values: Sequence[float]) -> float:
+    if limit.definition.is_counter:  # A counter only rises, so its final value counts.
+        return max(values)
 
-    # The lowest sample is the worst if it breaks the minimum, or if there is no maximum. A counter
-    # only rises, so its highest sample counts in either case.
     is_below_min = limit.min is not None and min(values) < limit.min
-    is_lowest_worst = (limit.max is None or is_below_min) and not limit.definition.is_counter
-    value = min(values) if is_lowest_worst else max(values)
-    return value, next(sample for sample in points if sample.value == value)
+    return min(values) if is_below_min or limit.max is None else max(values)
 
 
 def _failed_shares(requests: Series) -> list[float]:
@@ -244,6 +165,112 @@ def _failed_shares(requests: Series) -> list[float]:
     return shares or [fmean(present_values(requests))]
 
 
+# Deciding the status
+
+
+def _check_limit(
+    limit: Limit, history: History, times: RunTimes | None, source: History
+) -> LimitResult:
+    period_s = checked_period_s(limit, history, times)
+    if times is None or period_s is None:
+        if limit.during:
+            return _result(limit, "unknown", f"the {limit.during} phase never began")
+        return _result(limit, "unknown", "the steady phase never ended")
+
+    series = limit.definition
+    if series.origin == "total":
+        return _check_shipper_total(limit, history, times)
+
+    limit = _cut_to_end_of_run(limit, times)
+    samples = limited_samples(series, source, times, period_s)
+    if series.origin == "failover" and samples:
+        return _check_failovers(limit, samples)
+
+    stored = (samples_between(source.samples(name), *period_s) for name in _stored_series(limit))
+    if not present_values(samples) or not any(stored):
+        reason = f"there is no value of {series.name} {limit.describe_period()}"
+        return _result(limit, "unknown", reason)
+    return _check_samples(limit, _Observation(history, times, period_s, source, samples))
+
+
+def _check_shipper_total(limit: Limit, history: History, times: RunTimes) -> LimitResult:
+    """Check a figure that exists once for each log shipper, such as its lost lines."""
+    total = worst_shipper_total(limit.definition.name, history, times)
+    if total is None:
+        return _result(limit, "unknown", f"there is no value of {limit.series}")
+
+    figure = _format_measured(total.value, limit)
+    if not total.is_final:
+        figure = f"at least {figure}"
+    reason = f"{limit.series} was {figure}; allowed is {limit.describe_bounds()}"
+
+    if limit.is_broken_by(total.value):
+        return _result(limit, "broken", reason, total.value)
+    if total.is_final:
+        return _result(limit, "kept", reason, total.value)
+    return _result(limit, "unknown", f"{reason}, but a shipper had not caught up", total.value)
+
+
+def _check_failovers(limit: Limit, failovers: Series) -> LimitResult:
+    """Check the durations of failovers, such as the replacements of killed pods."""
+    value = judged_value(limit, failovers)
+    reason = _describe_value(limit, value, target=None)
+
+    unfinished = sum(failover.reason == UNFINISHED for failover in failovers)
+    if not unfinished:
+        return _result(limit, "broken" if limit.is_broken_by(value) else "kept", reason, value)
+
+    # An unfinished failover takes longer than its sample says, so it can only break a maximum.
+    reason += f"; {unfinished} of {len(failovers)} failovers had not finished by the end of the run"
+    is_broken = limit.max is not None and value > limit.max
+    return _result(limit, "broken" if is_broken else "unknown", reason, value)
+
+
+def _check_samples(limit: Limit, observed: _Observation) -> LimitResult:
+    value = judged_value(limit, observed.samples)
+    reason = _describe_value(limit, value, _worst_target(limit, observed, value))
+    gap = _describe_first_gap(limit, observed)
+
+    # A counter may have reached its minimum while it was not measured.
+    could_reach_min = gap is not None and _is_counter_below_min(limit, value)
+    if limit.is_broken_by(value) and not could_reach_min:
+        breach_s = _first_breach_s(limit, observed.samples)
+        if breach_s is not None:
+            clock = IncidentClock.from_history(observed.history)
+            reason += f"; first at {clock.describe(breach_s)}"
+        return _result(limit, "broken", reason, value)
+
+    if gap is not None:
+        return _result(limit, "unknown", gap, value)
+    return _result(limit, "kept", reason, value)
+
+
+def _result(
+    limit: Limit, status: LimitStatus, reason: str, value: float | None = None
+) -> LimitResult:
+    return LimitResult(
+        name=limit.name,
+        status=status,
+        series=limit.series,
+        value=value,
+        max=limit.max,
+        min=limit.min,
+        reason=reason,
+    )
+
+
+def _is_counter_below_min(limit: Limit, value: float) -> bool:
+    return limit.definition.is_counter and value < (limit.min or 0)
+
+
+def _stored_series(limit: Limit) -> Sequence[str]:
+    """Return the series in the history from which the limit's series is read or computed."""
+    return limit.definition.sources or [limit.definition.name]
+
+
+# Wording the reason
+
+
 def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
     """Return the limit with the end of the run as its `to_s`, if the run ended before that."""
     lasted_s = round(times.end_s - times.steady_end_s)
@@ -252,54 +279,48 @@ def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
     return limit
 
 
-def _stored_series(limit: Limit) -> Sequence[str]:
-    return limit.definition.sources or [limit.definition.name]
-
-
-def _was_sampled(limit: Limit, source: History, period_s: Period) -> bool:
-    return any(samples_between(source.samples(name), *period_s) for name in _stored_series(limit))
-
-
-def _describe_missing_samples(limit: Limit, samples: Series) -> str | None:
-    if has_enough_samples(samples):
+def _describe_first_gap(limit: Limit, observed: _Observation) -> str | None:
+    """Say what was not measured: many samples, a part of the period, or one node."""
+    series = limit.definition
+    if not has_enough_samples(observed.samples):
+        total = len(observed.samples)
+        missing = total - len(present_values(observed.samples))
+        period = limit.describe_period()
+        return f"{missing} of {total} samples of {series.name} are missing {period}"
+    if series.is_sparse:  # Such a series has no samples while all is well.
         return None
 
-    missing = len(samples) - len(present_values(samples))
-    name = limit.definition.name
-    return f"{missing} of {len(samples)} samples of {name} are missing {limit.describe_period()}"
-
-
-def _describe_first_gap(
-    limit: Limit, history: History, times: RunTimes, period_s: Period, source: History
-) -> str | None:
-    """Say which of the limit's series was not measured, as a whole or on one of its targets."""
-    if limit.definition.is_sparse:  # Such a series has no samples while all is well.
-        return None
-
-    # If the largest of the targets has only a minimum, any one target can prove that it was kept.
-    one_target_suffices = limit.definition.targets == "max" and limit.max is None
+    # A minimum for the largest value of all nodes is kept as soon as any one node reaches it.
+    one_target_suffices = series.targets == "max" and limit.max is None
+    history = observed.history
     for name in _stored_series(limit):
-        gap = describe_gaps(history, times, name, period_s, source.samples(name))
+        samples = observed.source.samples(name)
+        gap = describe_gaps(history, observed.times, name, observed.period_s, samples)
         targets = expected_targets(history, name)
         if gap is None and len(targets) > 1 and not one_target_suffices:
-            gap = describe_unseen_target(history, times, name, period_s, targets)
+            gap = describe_unseen_target(history, observed.times, name, observed.period_s, targets)
         if gap:
             return gap
     return None
 
 
+def _worst_target(limit: Limit, observed: _Observation, value: float) -> str | None:
+    """Return the node or other target that had the value, if there is one among several."""
+    if _statistic_of(limit) or len(observed.source.targets(limit.definition.name)) <= 1:
+        return None
+    return next(sample.target for sample in observed.samples if sample.value == value)
+
+
 def _first_breach_s(limit: Limit, samples: Series) -> float | None:
-    for sample in samples:
-        if sample.value is None:
-            continue
+    """Return the time of the first sample that broke the limit. A statistic has no such time."""
+    if _statistic_of(limit):
+        return None
+
+    for at_s, value in timed_values(samples):
         # A counter is below its minimum until it has counted up, which is no breach.
-        if limit.is_broken_by(sample.value) and not _is_counter_below_min(limit, sample.value):
-            return sample.at_s
+        if limit.is_broken_by(value) and not _is_counter_below_min(limit, value):
+            return at_s
     return None
-
-
-def _is_counter_below_min(limit: Limit, value: float) -> bool:
-    return limit.definition.is_counter and value < (limit.min or 0)
 
 
 def _describe_value(limit: Limit, value: float, target: str | None) -> str:
@@ -316,12 +337,12 @@ def _describe_value(limit: Limit, value: float, target: str | None) -> str:
 
 
 def _format_measured(value: float, limit: Limit | LimitResult) -> str:
-    """Format a value with three digits, or with as many as it takes to tell it from the bounds."""
+    """Format a value with enough digits to tell it from the bounds, such as 1.004 next to 1."""
     bounds = [bound for bound in (limit.min, limit.max) if bound is not None]
-    different_bounds = [bound for bound in bounds if bound != value]
+    other_bounds = [bound for bound in bounds if bound != value]
 
-    for digits in range(3, DIGITS_MAX + 1):
+    for digits in range(DIGITS_MIN, DIGITS_MAX + 1):
         text = format_value(value, limit.series, digits)
-        if all(text != format_value(bound, limit.series, digits) for bound in different_bounds):
+        if all(text != format_value(bound, limit.series, digits) for bound in other_bounds):
             break
     return text

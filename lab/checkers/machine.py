@@ -1,11 +1,14 @@
 """Measures whether the machine that runs the lab was too busy for a fair result.
 
-The experiment limits each node with a CPU *cap*. A node has a *shortage* if it gets clearly less
-than its cap because other work fills the machine. A *stall* is a shortage of most app nodes at
-once. This module also measures steal time and the lab's own late samples. What these figures mean
-for the verdict is decided in `doubts/machine.py` and `warnings.py`.
+All nodes share one machine, and the experiment limits each with a CPU *cap*. A node has a
+*shortage* if it gets clearly less than its cap because other work fills the machine. A *stall* is a
+shortage of most nodes at once. This module also measures steal time and the lab's own late samples.
+
+The best sign of a shortage is the time for which a node waited for a core. Where a history lacks
+that series, slow calls to the container runtime and the machine's idle time take its place.
 """
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from statistics import fmean
 from typing import NamedTuple
@@ -62,7 +65,7 @@ class Stall(NamedTuple):
 
 
 _Shortages = dict[Period, dict[str, str]]
-"""Maps a period to the nodes that had a shortage in it, each with a description."""
+"""Describes the shortages by period and node, as in `{(60, 64): {"worker": "it waited ..."}}`."""
 
 
 def measure_lab_cost(history: History) -> LabCost:
@@ -95,40 +98,38 @@ def high_steal_share(history: History) -> float | None:
 
 
 def find_stalls(history: History) -> list[Stall]:
-    """Return the periods in which the machine kept most app nodes short of CPU."""
+    """Return the periods in which the machine kept most nodes short of CPU."""
     nodes = history.targets(WAIT_SERIES) or history.targets("cri_latency_ms")
     shortages = _find_shortages(history, nodes)
 
-    # Keep the periods that most nodes share. The first node by name serves as the example.
-    shared_periods_s = []
-    description_at: dict[float, str] = {}
+    stalls = []
     for period_s in shortages:
-        stalled = _shortages_during(shortages, period_s)
-        if len(stalled) > len(nodes) / 2:
-            node = min(stalled)
-            description = f"{len(stalled)} nodes stalled; while {node} did, {stalled[node]}"
-            shared_periods_s.append(period_s)
-            description_at[period_s[0]] = description
-
-    merged_s = merge_periods(shared_periods_s, STALL_S)
-    return [Stall(period_s, description_at[period_s[0]]) for period_s in merged_s]
+        shortage_by_node = _shortages_during(shortages, period_s)
+        count = len(shortage_by_node)
+        if count > len(nodes) / 2:
+            example = min(shortage_by_node)  # The first node by name.
+            description = f"{count} nodes stalled; while {example} did, {shortage_by_node[example]}"
+            stalls.append(Stall(period_s, description))
+    return _merge_stalls(stalls)
 
 
 def _find_shortages(history: History, nodes: Iterable[str]) -> _Shortages:
-    shortages: _Shortages = {}
+    find_suspect_periods_s = _long_waits_s if history.targets(WAIT_SERIES) else _slow_calls_s
+
+    shortages: _Shortages = defaultdict(dict)
     for node in nodes:
-        for begin_s, end_s in _suspect_periods_s(history, node):
+        for begin_s, end_s in find_suspect_periods_s(history, node):
             if shortage := describe_shortage(history, node, end_s, end_s - begin_s):
-                shortages.setdefault((begin_s, end_s), {})[node] = shortage
+                shortages[begin_s, end_s][node] = shortage
     return shortages
 
 
-def _suspect_periods_s(history: History, node: str) -> list[Period]:
-    if history.targets(WAIT_SERIES):
-        waits = timed_values(history.samples(WAIT_SERIES, node))
-        return [(at_s - STALL_S, at_s) for at_s, share in waits if share >= WAIT_SHARE_MIN]
+def _long_waits_s(history: History, node: str) -> list[Period]:
+    waits = timed_values(history.samples(WAIT_SERIES, node))
+    return [(at_s - STALL_S, at_s) for at_s, share in waits if share >= WAIT_SHARE_MIN]
 
-    # In a history without the waits for a core, slow calls to the runtime are the only sign.
+
+def _slow_calls_s(history: History, node: str) -> list[Period]:
     periods_s = []
     for call in history.samples("cri_latency_ms", node):
         took_s = (call.value or 0) / 1000
@@ -140,11 +141,21 @@ def _suspect_periods_s(history: History, node: str) -> list[Period]:
 
 
 def _shortages_during(shortages: _Shortages, period_s: Period) -> dict[str, str]:
+    """Return the description of each node that had a shortage at any time in the period."""
+    first_s, last_s = period_s
+
     overlapping: dict[str, str] = {}
     for (begin_s, end_s), shortage_by_node in shortages.items():
-        if begin_s < period_s[1] and period_s[0] < end_s:
+        if begin_s < last_s and first_s < end_s:
             overlapping |= shortage_by_node
     return overlapping
+
+
+def _merge_stalls(stalls: Sequence[Stall]) -> list[Stall]:
+    """Join the stalls that follow each other closely. Each keeps the description of its begin."""
+    description_at = {begin_s: description for (begin_s, _), description in stalls}
+    merged_s = merge_periods([stall.period_s for stall in stalls], gap_s=STALL_S)
+    return [Stall((begin_s, end_s), description_at[begin_s]) for begin_s, end_s in merged_s]
 
 
 def shortage_end_s(history: History, node: str, period_s: Period, window_s: float) -> float:
@@ -165,7 +176,8 @@ def has_shortage(history: History, node: str, end_s: float, window_s: float) -> 
 def describe_shortage(history: History, node: str, end_s: float, window_s: float) -> str | None:
     """Describe the node's shortage in the window before `end_s`, or return None if it had none.
 
-    The node must have competed for a core, and, if its use is known, have stayed below its cap.
+    The node must have competed for a core, and, if its use is known, have stayed below its cap. An
+    example is "it got 40% of its cap, and it waited for a core for 70% of the time".
     """
     period_s = (end_s - window_s, end_s)
     machine_check = history.sizing.machine_check or MachineCheck()

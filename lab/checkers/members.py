@@ -1,18 +1,19 @@
 """Counts the members of Consul's gossip pool that fail, leave or join.
 
-Each Consul agent is a *member* of the pool. The history has one server's view of the pool: a
-`member_change` event for each change of state, and sampled counts such as `members_alive`. A
-member is *gone* if its state is failed or left. A departure is *planned* if a fault replaces the
-member's pod on purpose, and *orderly* if the member left gracefully or its pod was deleted.
+Each Consul agent is a *member* of the pool, and is *gone* if its state is failed or left. The
+history has one server's view of the pool: a `member_change` event for each change of state, and
+sampled counts such as `members_alive`.
 """
 
 import math
 from bisect import bisect_right
 from collections import deque
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from statistics import median_low
 
+from lab.checkers.periods import Period, PeriodCounter
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import steady_values
 from lab.core.agents import pod_of_member
@@ -30,56 +31,70 @@ DELIBERATE_POD_ENDS = ("update", "kill", "lab", "outside")
 """With these causes, a pod was deleted on purpose and not evicted."""
 
 
+@dataclass(frozen=True, slots=True)
+class ExplainedChange:
+    """Holds a `member_change` event, and the end or the creation of a pod that explains it."""
+
+    event: Event
+    pod_change: PodChange | None
+
+    @property
+    def is_planned(self) -> bool:
+        """Return whether a fault replaced the member's pod on purpose."""
+        return self.pod_change is not None and self.pod_change.is_planned
+
+    @property
+    def is_orderly_departure(self) -> bool:
+        """Return whether the member left gracefully, or failed because its pod was deleted."""
+        was_deleted = self.pod_change is not None and self.pod_change.cause in DELIBERATE_POD_ENDS
+        return self.event["state"] == "left" or (self.event["state"] == "failed" and was_deleted)
+
+
 def steady_pool_size(history: History, times: RunTimes) -> int:
     """Return the median number of members alive in the steady phase, or 0 without samples."""
     alive = steady_values(history.samples("members_alive"), times)
     return int(median_low(alive)) if alive else 0
 
 
-def changes_with_causes(history: History) -> Iterator[tuple[Event, PodChange | None]]:
-    """Yield each change of a member, with the change of its pod that explains it, if any.
+def member_changes(history: History) -> Iterator[ExplainedChange]:
+    """Yield each change of a member, with the change of its pod if that explains it.
 
     The end of a pod explains that its members are gone. The creation of a pod explains only the
     first join of each of its members.
     """
-    upcoming = deque(find_pod_changes(history))
-    latest_by_pod: dict[str, PodChange] = {}
     explained_joins: set[tuple[str, int]] = set()
-
-    for event in history.events_of("member_change"):
-        # Catch up with the changes of pods that came before this event.
-        while upcoming and upcoming[0].event.seq < event.seq:
-            passed = upcoming.popleft()
-            latest_by_pod[passed.event["pod"]] = passed
-
-        pod_change = latest_by_pod.get(pod_of_member(str(event["member"])))
+    for event, pod_change in _with_latest_pod_change(history):
         is_departure = event["state"] in GONE_STATES
-        if pod_change is None or pod_change.is_end != is_departure:
-            yield event, None
-        elif is_departure:
-            yield event, pod_change
+        if pod_change is None:
+            is_explained = False
+        elif pod_change.is_end or is_departure:
+            is_explained = pod_change.is_end and is_departure
         else:
             join = (event["member"], pod_change.event.seq)
-            yield event, None if join in explained_joins else pod_change
+            is_explained = join not in explained_joins
             explained_joins.add(join)
+        yield ExplainedChange(event, pod_change if is_explained else None)
+
+
+def _with_latest_pod_change(history: History) -> Iterator[tuple[Event, PodChange | None]]:
+    """Yield each `member_change` event with the last earlier change of the member's pod."""
+    upcoming = deque(find_pod_changes(history))
+    latest_by_pod: dict[str, PodChange] = {}
+
+    for event in history.events_of("member_change"):
+        while upcoming and upcoming[0].event.seq < event.seq:
+            earlier = upcoming.popleft()
+            latest_by_pod[earlier.event["pod"]] = earlier
+        yield event, latest_by_pod.get(pod_of_member(str(event["member"])))
 
 
 def unplanned_member_changes(history: History) -> list[Event]:
     """Return the changes of members, except where a fault replaced their pod on purpose."""
-    return [event for event, cause in changes_with_causes(history) if not _is_planned(cause)]
-
-
-def _is_planned(cause: PodChange | None) -> bool:
-    return cause is not None and cause.is_planned
+    return [change.event for change in member_changes(history) if not change.is_planned]
 
 
 def count_changed_members(changes: Sequence[tuple[float, str]], at_s: float) -> int:
-    """Count the distinct members that changed in the window before `at_s`.
-
-    Args:
-        changes: the time and the member of each change, in order of time.
-        at_s: the end of the window.
-    """
+    """Count the distinct members in the window before `at_s`, from sorted (time, member) pairs."""
     first = bisect_right(changes, at_s - CHURN_WINDOW_S, key=itemgetter(0))
     last = bisect_right(changes, at_s, key=itemgetter(0))
     return len({member for _, member in changes[first:last]})
@@ -102,11 +117,7 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
 
     shares = []
     for failed in history.samples("members_failed"):
-        # Pair the count of failed members with the latest count of those that left.
-        until_s = failed.at_s + SAMPLE_TIME_TOLERANCE_S
-        index = bisect_right(left_counts, until_s, key=attrgetter("at_s"))
-        left = left_counts[index - 1].value if index else None
-
+        left = _latest_value(left_counts, until_s=failed.at_s + SAMPLE_TIME_TOLERANCE_S)
         if failed.value is None or left is None:
             shares.append(Sample(failed.at_s, None))
         else:
@@ -114,45 +125,48 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
     return shares
 
 
+def _latest_value(samples: Sequence[Sample], until_s: float) -> float | None:
+    earlier_count = bisect_right(samples, until_s, key=attrgetter("at_s"))
+    return samples[earlier_count - 1].value if earlier_count else None
+
+
 def lost_share(history: History, times: RunTimes) -> list[Sample]:
     """Return `gone_share` without orderly departures, which Consul lists for at least a day."""
     pool_size = max(1, steady_pool_size(history, times))
-    gone_shares = gone_share(history, times)
-    moments_s = [share.at_s + SAMPLE_TIME_TOLERANCE_S for share in gone_shares]
-    orderly_counts = _count_orderly_departures(history, moments_s)
+    orderly_absences = PeriodCounter(_orderly_absences_s(history))
 
     shares = []
-    for share, orderly in zip(gone_shares, orderly_counts, strict=True):
+    for share in gone_share(history, times):
         if share.value is None:
             shares.append(share)
         else:
-            lost = max(0, round(share.value * pool_size) - orderly)
-            shares.append(Sample(share.at_s, lost / pool_size))
+            gone = round(share.value * pool_size)
+            orderly = orderly_absences.count_at(share.at_s + SAMPLE_TIME_TOLERANCE_S)
+            shares.append(Sample(share.at_s, max(0, gone - orderly) / pool_size))
     return shares
 
 
-def _count_orderly_departures(history: History, moments_s: Sequence[float]) -> list[int]:
-    """Count for each moment the members that are gone after an orderly departure.
+def _orderly_absences_s(history: History) -> list[Period]:
+    """Return the periods in which a member was gone after an orderly departure.
 
-    Such a member counts from `CHURN_WINDOW_S` after its departure, or at once if that was planned,
-    until its next change. The count at a moment is the number of these periods that have begun,
-    minus the number that have ended.
+    An unplanned departure is churn for `CHURN_WINDOW_S`, so its absence begins only after that. A
+    member that leaves at 100 s and rejoins at 150 s has the absence (120, 150).
     """
-    begins_s = []
-    ends_s = []
-    counted_from_s: dict[str, float] = {}
-    for event, pod_change in changes_with_causes(history):
-        # Any change of the member ends its period, if that has begun.
-        member = event["member"]
-        begin_s = counted_from_s.pop(member, math.inf)
-        if begin_s <= event.at_s:
-            begins_s.append(begin_s)
-            ends_s.append(event.at_s)
+    absences_s: list[Period] = []
+    absent_from_s: dict[str, float] = {}  # The absences that have not ended yet, by member.
+    for change in member_changes(history):
+        member = change.event["member"]
+        at_s = change.event.at_s
 
-        was_deleted = pod_change is not None and pod_change.cause in DELIBERATE_POD_ENDS
-        if event["state"] == "left" or (event["state"] == "failed" and was_deleted):
-            delay_s = 0.0 if _is_planned(pod_change) else CHURN_WINDOW_S
-            counted_from_s[member] = min(begin_s, event.at_s + delay_s)
+        # Any change of the member ends its absence, or cancels one that has yet to begin.
+        earlier_begin_s = absent_from_s.pop(member, None)
+        if earlier_begin_s is not None and earlier_begin_s <= at_s:
+            absences_s.append((earlier_begin_s, at_s))
 
-    begins_s = sorted([*begins_s, *counted_from_s.values()])
-    return [bisect_right(begins_s, at_s) - bisect_right(ends_s, at_s) for at_s in moments_s]
+        if change.is_orderly_departure:
+            begin_s = at_s if change.is_planned else at_s + CHURN_WINDOW_S
+            if earlier_begin_s is not None:  # It was gone already, as when "left" follows "failed".
+                begin_s = min(begin_s, earlier_begin_s)
+            absent_from_s[member] = begin_s
+
+    return absences_s + [(begin_s, math.inf) for begin_s in absent_from_s.values()]

@@ -58,28 +58,34 @@ ADVICE = {
 
 
 def explain_missed_links(run: MeasuredRun) -> list[str]:
-    """Return a sentence for each expected link that did not fire. A shared reason is given once."""
+    """Return a sentence for each expected link that did not fire."""
+    expected = run.history.experiment.expected.links
+    reasons = _reasons_of_quiet_links(run)
+
     sentences = []
-    first_link_by_reason: dict[str, int] = {}
     for result in run.links:
-        if result.link not in run.history.experiment.expected.links:
-            continue
-
-        if result.status == "unmeasured":
-            sentences.append(f"link {result.link} was expected to fire and was not measured")
-        if result.status != "quiet":
-            continue
-
-        if run.answer == "unknown":
-            # Advice would be premature, because the run first has to give a clear answer.
-            reason = result.reason
-        else:
-            reason = _reason_with_advice(run, result)
-            first_link = first_link_by_reason.setdefault(reason, result.link)
-            if first_link != result.link:
-                reason = f"see link {first_link}"
-        sentences.append(f"link {result.link} was expected to fire and did not: {reason}")
+        link = result.link
+        if link in reasons:
+            sentences.append(f"link {link} was expected to fire and did not: {reasons[link]}")
+        elif link in expected and result.status == "unmeasured":
+            sentences.append(f"link {link} was expected to fire and was not measured")
     return sentences
+
+
+def _reasons_of_quiet_links(run: MeasuredRun) -> dict[int, str]:
+    """Say why each expected link stayed quiet. A repeated reason becomes, say, "see link 3"."""
+    missed = [find_result(run.links, link) for link in run.missed_links]
+    if run.answer == "unknown":
+        # Advice would be premature, because the run first has to give a clear answer.
+        return {result.link: result.reason for result in missed}
+
+    reasons = {}
+    first_link_by_reason: dict[str, int] = {}
+    for result in missed:
+        reason = _reason_with_advice(run, result)
+        first_link = first_link_by_reason.setdefault(reason, result.link)
+        reasons[result.link] = reason if first_link == result.link else f"see link {first_link}"
+    return reasons
 
 
 def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
@@ -89,22 +95,6 @@ def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
 
     clauses = (result.reason, ADVICE.get(result.link))
     return "; ".join(clause for clause in clauses if clause)
-
-
-def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
-    """Return the median share of their steady CPU that kubelets and runtimes got in the flood."""
-    flood_s = log_flood.flood_period_s(history, times)
-    if flood_s is None:
-        return None
-
-    shares = []
-    for node in history.targets("sidecar_cpu_cores"):  # Only app nodes run sidecars.
-        samples = history.samples("system_services_cpu_cores", node)
-        steady_cores = steady_mean(samples, times)
-        if steady_cores > 0:
-            flood_cores = present_values(samples_between(samples, *flood_s))
-            shares += [cores / steady_cores for cores in flood_cores]
-    return median(shares) if shares else None
 
 
 def _flood_was_short(run: MeasuredRun, link: int) -> str | None:
@@ -147,6 +137,22 @@ def _flood_left_kubelets_their_cpu(run: MeasuredRun, link: int) -> str | None:
     )
 
 
+def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
+    """Return the median share of their steady CPU that kubelets and runtimes got in the flood."""
+    flood_s = log_flood.flood_period_s(history, times)
+    if flood_s is None:
+        return None
+
+    shares = []
+    for node in history.targets("sidecar_cpu_cores"):  # Only app nodes run sidecars.
+        samples = history.samples("system_services_cpu_cores", node)
+        steady_cores = steady_mean(samples, times)
+        if steady_cores > 0:
+            flood_cores = present_values(samples_between(samples, *flood_s))
+            shares += [cores / steady_cores for cores in flood_cores]
+    return median(shares) if shares else None
+
+
 def _nodes_never_returned(run: MeasuredRun, link: int) -> str | None:
     still_lost = nodes_still_lost(run.history, run.times)
     if link not in LINKS_OF_RETURNING_NODES or not still_lost:
@@ -163,10 +169,7 @@ def _earlier_link_was_quiet(run: MeasuredRun, link: int) -> str | None:
 
 
 def _nodes_were_lost_late(run: MeasuredRun, link: int) -> str | None:
-    """Blame a very fast core, on which a starved kubelet keeps up for most of the flood.
-
-    The nodes are then lost late, and return too soon.
-    """
+    """Blame a very fast core, on which a starved node is lost late, and so returns too soon."""
     if link not in LINKS_OF_RETURNING_NODES or not run.history.sizing.caps:
         return None
 

@@ -60,11 +60,12 @@ def _judge_cluster(
     history: History, times: RunTimes, pool: Literal["shared", "own"], number: int
 ) -> NeighbourVerdict:
     neighbour = neighbour_history(history, number)
-    results = [
-        without_unseen_claims(link, link.check(neighbour, times), neighbour, times)
-        for link in NODE_LINKS + POOL_LINKS
-        if link.check
-    ]
+
+    results = []
+    for link in NODE_LINKS + POOL_LINKS:
+        if link.check:
+            result = link.check(neighbour, times)
+            results.append(without_unseen_claims(link, result, neighbour, times))
 
     state, reason = _state_and_reason(results)
     false_failures = _count_false_failures(history, times) + _count_false_failures(neighbour, times)

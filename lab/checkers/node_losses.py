@@ -6,6 +6,7 @@ Kubernetes does not record which new pod replaces which evicted one, so they are
 
 import math
 from collections import defaultdict, deque
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from operator import attrgetter
 
@@ -28,6 +29,10 @@ class Replacement:
     ready_at_s: float = math.inf
     was_unschedulable: bool = False
     went_to_lost_node: bool = False
+
+    @property
+    def has_run(self) -> bool:
+        return math.isfinite(self.ready_at_s)
 
 
 @dataclass(slots=True)
@@ -69,78 +74,79 @@ def find_node_losses(history: History) -> list[NodeLoss]:
     return tracker.losses
 
 
-class _MoveTracker:
-    """Replays the events of nodes and pods, and collects the `losses`.
+def running_pods(pod_events: Iterable[Event]) -> list[Event]:
+    """Return the last event of each pod that is running after these events."""
+    last_events = {event["pod"]: event for event in pod_events}
+    return [event for event in last_events.values() if event["change"] == "running"]
 
-    Each eviction puts its node's loss into a queue, and the next pod that is created belongs to the
-    first loss in that queue. The tracker then follows this replacement until it runs.
+
+class _MoveTracker:
+    """Replays the events of nodes and pods in order, and collects the `losses`.
+
+    For example, worker1 becomes NotReady, which opens a loss. Its pod is evicted, so the loss waits
+    for a replacement, and gets the next pod that is created. That pod is scheduled to worker2. If
+    worker2 is lost later, the pod is among those that its loss has `received`.
     """
 
     def __init__(self, history: History, times: RunTimes) -> None:
         self.losses: list[NodeLoss] = []
         self._planned_losses = find_planned_losses(history)
 
-        # By node.
-        self._not_ready: set[str] = set()
-        self._latest_loss: dict[str, NodeLoss] = {}
-        self._received: defaultdict[str, list[Replacement]] = defaultdict(list)
+        self._not_ready_nodes: set[str] = set()
+        self._latest_loss_by_node: dict[str, NodeLoss] = {}
+        self._arrivals_by_node: defaultdict[str, list[Replacement]] = defaultdict(list)
 
-        # By pod.
-        self._upcoming_evictions_s = eviction_times_s(history, times)
-        self._unscheduled: dict[str, Replacement] = {}
-        self._unready: dict[str, Replacement] = {}
-
-        self._awaiting_replacement: deque[NodeLoss] = deque()
+        self._unseen_evictions_s = eviction_times_s(history, times)  # By pod.
+        self._awaiting_replacement: deque[NodeLoss] = deque()  # One entry for each evicted pod.
+        self._replacements_by_pod: dict[str, Replacement] = {}
 
     def observe_node(self, event: Event) -> None:
         node = event["node"]
         if event["ready"] == "True":
-            self._not_ready.discard(node)
-            return
-        if node in self._not_ready:
-            return
-
-        loss = NodeLoss(
-            node,
-            event.at_s,
-            is_injected=any(planned.excuses(node, event.at_s) for planned in self._planned_losses),
-            is_repeat=node in self._latest_loss,
-            received=self._received.pop(node, []),
-        )
-        self.losses.append(loss)
-        self._latest_loss[node] = loss
-        self._not_ready.add(node)
+            self._not_ready_nodes.discard(node)
+        elif node not in self._not_ready_nodes:
+            self._not_ready_nodes.add(node)
+            self._open_loss(node, event.at_s)
 
     def observe_pod(self, event: Event) -> None:
         pod = event["pod"]
-        node = event.get("node") or ""
+        if event["change"] == "created" and self._awaiting_replacement:
+            self._replacements_by_pod[pod] = Replacement(event.at_s)
+            loss = self._awaiting_replacement.popleft()
+            loss.replacements.append(self._replacements_by_pod[pod])
 
-        self._follow_replacement(pod, node, event)
-        if event.at_s >= self._upcoming_evictions_s.get(pod, math.inf):
-            self._record_eviction(pod, node, event.at_s)
+        if pod in self._replacements_by_pod:
+            self._update_replacement(self._replacements_by_pod[pod], event)
+        if pod in self._unseen_evictions_s and event.at_s >= self._unseen_evictions_s[pod]:
+            self._record_eviction(event)
 
-    def _follow_replacement(self, pod: str, node: str, event: Event) -> None:
-        change = event["change"]
-        if change == "created" and self._awaiting_replacement:
-            replacement = Replacement(event.at_s)
-            self._awaiting_replacement.popleft().replacements.append(replacement)
-            self._unscheduled[pod] = replacement
-            self._unready[pod] = replacement
+    def _open_loss(self, node: str, at_s: float) -> None:
+        loss = NodeLoss(
+            node,
+            at_s,
+            is_injected=any(planned.excuses(node, at_s) for planned in self._planned_losses),
+            is_repeat=node in self._latest_loss_by_node,
+            received=self._arrivals_by_node.pop(node, []),
+        )
+        self.losses.append(loss)
+        self._latest_loss_by_node[node] = loss
 
-        if pod in self._unscheduled and change == "unschedulable":
-            self._unscheduled[pod].was_unschedulable = True
-        if pod in self._unscheduled and node:
-            self._record_placement(self._unscheduled.pop(pod), node, event)
-        if pod in self._unready and change == "running":
-            self._unready.pop(pod).ready_at_s = event.at_s
-
-    def _record_eviction(self, pod: str, node: str, at_s: float) -> None:
-        del self._upcoming_evictions_s[pod]
-        if loss := self._latest_loss.get(node):
-            loss.evicted_at_s.append(at_s)
+    def _record_eviction(self, event: Event) -> None:
+        del self._unseen_evictions_s[event["pod"]]
+        if loss := self._latest_loss_by_node.get(event.get("node")):
+            loss.evicted_at_s.append(event.at_s)
             self._awaiting_replacement.append(loss)
 
-    def _record_placement(self, replacement: Replacement, node: str, event: Event) -> None:
+    def _update_replacement(self, replacement: Replacement, event: Event) -> None:
+        if not replacement.node and event["change"] == "unschedulable":
+            replacement.was_unschedulable = True
+        if not replacement.node and event.get("node"):
+            self._record_placement(replacement, event)
+        if not replacement.has_run and event["change"] == "running":
+            replacement.ready_at_s = event.at_s
+
+    def _record_placement(self, replacement: Replacement, event: Event) -> None:
+        node = event["node"]
         replacement.node = node
         if event["change"] == "scheduled":
             replacement.scheduled_at_s = event.at_s
@@ -148,11 +154,11 @@ class _MoveTracker:
             # A history without `scheduled` events names the node late, so the creation counts.
             replacement.scheduled_at_s = replacement.created_at_s
 
-        loss = self._latest_loss.get(node)
+        loss = self._latest_loss_by_node.get(node)
         if loss and replacement.scheduled_at_s < loss.at_s:
             loss.received.append(replacement)  # The pod had arrived before the node was lost.
-        elif node in self._not_ready:
+        elif node in self._not_ready_nodes:
             # The scheduler only avoids a lost node once that node has its taint.
             replacement.went_to_lost_node = True
         else:
-            self._received[node].append(replacement)  # The node's next loss takes these over.
+            self._arrivals_by_node[node].append(replacement)  # The node's next loss receives it.

@@ -1,4 +1,4 @@
-"""Dates the onset of a problem from the requests that show it.
+"""Dates the onset of a problem from the slow or failed (*bad*) requests that show it.
 
 A sample has the time of the *tick*, the call of the probe that collected it. That can be a whole
 time-out after the request began, and could put an effect before its cause. So a request *turns bad*
@@ -18,9 +18,8 @@ starved, two reads a second show it every 2.5 s."""
 def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
     """Return when a request passed `threshold_ms`, or when it ended if that came first.
 
-    Args:
-        request: a slow or failed request. Its value is its duration in ms, or None if unknown.
-        threshold_ms: the duration from which a request counts as slow. By default, none does.
+    For example, a request that began at 100 s and took 3 s passed 250 ms at 100.25 s. Its value is
+    its duration in ms, or None if it failed. Without a threshold, the result is always its end.
     """
     # Only a request that spans several ticks has its start recorded.
     if request.started_s is not None and request.ended_s is not None:
@@ -36,7 +35,10 @@ def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
 
 
 def episode_onset_s(bad_moments_s: Iterable[float], confirmed_s: float) -> float:
-    """Return the first bad moment of the episode that reaches up to `confirmed_s`."""
+    """Return the first bad moment of the episode that reaches up to `confirmed_s`.
+
+    With bad requests at 10, 30, 33 and 36 s, the episode that is confirmed at 36 s began at 30 s.
+    """
     onset_s = confirmed_s
     for at_s in sorted(bad_moments_s, reverse=True):
         if onset_s - EPISODE_GAP_S_MAX <= at_s < onset_s:

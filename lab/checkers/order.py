@@ -5,7 +5,6 @@ starved nodes slow down their agents at once, and again later, when Kubernetes m
 link is in order if one of its causes fired before it, whatever the other links did.
 """
 
-import math
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
@@ -30,7 +29,6 @@ def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
 
 
 def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult]) -> LinkResult:
-    """Add the first possible cause that had fired before the link, and was not long over."""
     at_s = result.fired_at_s
     if at_s is None:
         return result
@@ -39,23 +37,26 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
     nearest_first = sorted(LINKS[result.link].causes, reverse=True)
     for number in result.evidence.get("explained_by", nearest_first):
         cause = by_number.get(number)
-        if cause is None or cause.fired_at_s is None:
-            continue
-
-        # To imitate a long outage, the pods fill the backlog at once, which can be before the probe
-        # has noticed that Kafka is away.
-        tolerance_s = ORDER_TOLERANCE_S if number == KAFKA_LINK else 0.0
-        if cause.fired_at_s > at_s + tolerance_s:
-            continue
-        if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < at_s:
-            continue
-
-        # Logs that wait for Kafka harm nothing until it is back, so the lag counts from the flood.
-        flood_s = cause.evidence.get("flood_at_s")
-        since_s = flood_s if flood_s is not None and flood_s <= at_s else cause.fired_at_s
-        lag_s = round(max(0.0, at_s - since_s), 3)
-        return result.model_copy(update={"after": number, "lag_s": lag_s})
+        acting_since_s = _acting_since_s(cause, at_s) if cause else None
+        if acting_since_s is not None:
+            lag_s = round(max(0.0, at_s - acting_since_s), 3)
+            return result.model_copy(update={"after": number, "lag_s": lag_s})
     return result
+
+
+def _acting_since_s(cause: LinkResult, effect_s: float) -> float | None:
+    """Return since when a link has acted, or None if it fired after the effect or is long over."""
+    # To imitate a long outage, the pods fill the backlog at once, which can be before the probe
+    # has noticed that Kafka is away.
+    tolerance_s = ORDER_TOLERANCE_S if cause.link == KAFKA_LINK else 0.0
+    if cause.fired_at_s is None or cause.fired_at_s > effect_s + tolerance_s:
+        return None
+    if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < effect_s:
+        return None
+
+    # Logs that wait for Kafka harm nothing until it is back, so they act from the flood on.
+    flood_s: float | None = cause.evidence.get("flood_at_s")
+    return flood_s if flood_s is not None and flood_s <= effect_s else cause.fired_at_s
 
 
 def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
@@ -90,7 +91,8 @@ def simulated_order_warnings(results: Sequence[LinkResult]) -> list[str]:
     if KAFKA_LINK not in fired_at_s or eviction_s is None:
         return []
 
-    early = [link for link in LINKS_AFTER_EVICTIONS if fired_at_s.get(link, math.inf) < eviction_s]
+    fired = [link for link in LINKS_AFTER_EVICTIONS if link in fired_at_s]
+    early = [link for link in fired if fired_at_s[link] < eviction_s]
     if not early:
         return []
 

@@ -1,5 +1,6 @@
-"""Defines periods of time within a run, and how they are joined and cut."""
+"""Joins, cuts and counts periods of time within a run."""
 
+from bisect import bisect_right
 from collections.abc import Collection
 
 Period = tuple[float, float]
@@ -7,14 +8,18 @@ Period = tuple[float, float]
 
 
 def merge_periods(periods_s: Collection[Period], gap_s: float = 0.0) -> list[Period]:
-    """Return the periods in order of time, and join those that are at most `gap_s` apart."""
+    """Return the periods in order of time, and join those that are at most `gap_s` apart.
+
+    For example, (0, 2), (3, 4) and (9, 10) with a `gap_s` of 1 become [(0, 4), (9, 10)].
+    """
     merged: list[Period] = []
     for begin_s, end_s in sorted(periods_s):
-        if merged and begin_s <= merged[-1][1] + gap_s:  # It reaches the end of the last period.
+        if merged:
             last_begin_s, last_end_s = merged[-1]
-            merged[-1] = (last_begin_s, max(last_end_s, end_s))
-        else:
-            merged.append((begin_s, end_s))
+            if begin_s <= last_end_s + gap_s:
+                merged[-1] = (last_begin_s, max(last_end_s, end_s))
+                continue
+        merged.append((begin_s, end_s))
     return merged
 
 
@@ -35,7 +40,33 @@ def subtract_periods(period_s: Period, holes_s: Collection[Period]) -> list[Peri
     return [(first_s, last_s) for first_s, last_s in parts_s if first_s < last_s]
 
 
+def clip_periods(periods_s: Collection[Period], bounds_s: Period) -> list[Period]:
+    """Return the parts of the periods that lie within the bounds.
+
+    For example, (0, 5) and (20, 30) within (3, 10) are [(3, 5)].
+    """
+    first_s, last_s = bounds_s
+    parts_s = [(max(begin_s, first_s), min(end_s, last_s)) for begin_s, end_s in periods_s]
+    return [(begin_s, end_s) for begin_s, end_s in parts_s if begin_s < end_s]
+
+
 def length_s(period_s: Period) -> float:
     """Return the seconds from the begin of a period to its end."""
     begin_s, end_s = period_s
     return end_s - begin_s
+
+
+class PeriodCounter:
+    """Counts how many periods are in progress at a time. A period does not include its end.
+
+    For example, of (0, 10) and (5, 20), two are in progress at 7, and one is at 10.
+    """
+
+    def __init__(self, periods_s: Collection[Period]) -> None:
+        self._begins_s = sorted(begin_s for begin_s, _ in periods_s)
+        self._ends_s = sorted(end_s for _, end_s in periods_s)
+
+    def count_at(self, at_s: float) -> int:
+        begun = bisect_right(self._begins_s, at_s)
+        ended = bisect_right(self._ends_s, at_s)
+        return begun - ended

@@ -7,7 +7,10 @@ versions of Consul, and do not affect the verdict.
 """
 
 from collections import Counter
+from collections.abc import Iterator
+from itertools import pairwise
 from statistics import fmean
+from typing import NamedTuple
 
 from pydantic import Field
 
@@ -22,12 +25,12 @@ from lab.checkers.series import (
     percentile,
     present_values,
     samples_between,
-    steady_values,
+    steady_peak,
     timed_values,
 )
 from lab.core.agents import parse_member_name
 from lab.faults.effects import Effect
-from lab.history.history import Event, History
+from lab.history.history import History
 
 EXTRA_MEMBER_CHANGES_MAX = 1
 """A calm window may have this many more changes than a steady one, as a large pool always flaps."""
@@ -130,6 +133,14 @@ class Pool(VerdictPart):
     )
 
 
+class _Return(NamedTuple):
+    """Holds one time that the pool listed a member as alive again."""
+
+    member: str
+    at_s: float
+    is_phantom: bool
+
+
 def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     """Compute the figures, or return None if no agents were killed or the kills never ended."""
     kills = history.faults_with(Effect.AGENTS_LOST)
@@ -145,7 +156,8 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     unstable_for_s = _unstable_for_s(history, times, last_kill_s)
     has_settled = unstable_for_s is not None and unstable_for_s <= watched_s - SETTLED_AFTER_S
 
-    phantoms, refuted = _returned_members(history, after_kills)
+    returns = [back for back in _find_returns(history) if last_kill_s <= back.at_s <= times.end_s]
+    phantoms = [back.member for back in returns if back.is_phantom]
     returns_by_phantom = Counter(phantoms)
     return Pool(
         last_kill_at_s=last_kill_s,
@@ -155,7 +167,7 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
         phantoms=len(phantoms),
         phantom_members=len(returns_by_phantom),
         waves=max(returns_by_phantom.values(), default=0),
-        refuted=len(refuted),
+        refuted=len(returns) - len(phantoms),
         false_positives=_member_time(history, SERVER_FP_SERIES, after_kills),
         false_positives_at_any=_member_time(history, ANY_AGENT_FP_SERIES, after_kills),
         false_positives_at_healthy=_member_time(history, HEALTHY_AGENT_FP_SERIES, after_kills),
@@ -171,16 +183,12 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     )
 
 
-def _returned_members(history: History, period_s: Period) -> tuple[list[str], list[str]]:
-    """Name the members that came back in the period, once for each return.
-
-    The first list has the phantoms, and the second the members that may have been running.
-    """
+def _find_returns(history: History) -> Iterator[_Return]:
+    """Yield each change of a member from failed or left to alive."""
     gone: set[str] = set()
     deleted_pods: set[str] = set()
+    # A killed agent's replacement has the same slot in its pod, and a higher generation.
     newest_generation: dict[tuple[str, int], int] = {}
-    phantoms = []
-    refuted = []
 
     for event in history.events:
         if event.kind == "pod" and event["change"] == "deleted":
@@ -189,28 +197,22 @@ def _returned_members(history: History, period_s: Period) -> tuple[list[str], li
             continue
 
         name = str(event["member"])
-        member = parse_member_name(name)
         if event["state"] != "alive":
             gone.add(name)
             continue
 
-        # A killed agent's replacement has the same slot in its pod, and a higher generation.
+        member = parse_member_name(name)
         slot = (member.pod, member.slot)
         newest_generation[slot] = max(member.generation, newest_generation.get(slot, 0))
-        if name in gone and period_s[0] <= event.at_s <= period_s[1]:
+        if name not in gone:
+            continue
+
+        gone.remove(name)
+        is_running = event.get("living")
+        if is_running is None:  # Not every run records whether a member's process was running.
             was_replaced = member.generation < newest_generation[slot]
-            if _is_dead(event, seems_dead=was_replaced or member.pod in deleted_pods):
-                phantoms.append(name)
-            else:
-                refuted.append(name)
-        gone.discard(name)
-    return phantoms, refuted
-
-
-def _is_dead(change: Event, *, seems_dead: bool) -> bool:
-    """Return whether the member had no process, or `seems_dead` if that was not recorded."""
-    is_living = change.get("living")
-    return seems_dead if is_living is None else not is_living
+            is_running = not was_replaced and member.pod not in deleted_pods
+        yield _Return(name, event.at_s, is_phantom=not is_running)
 
 
 def _unstable_for_s(history: History, times: RunTimes, last_kill_s: float) -> float | None:
@@ -224,7 +226,7 @@ def _unstable_for_s(history: History, times: RunTimes, last_kill_s: float) -> fl
     unstable_at_s = _high_churn_moments_s(history, times, last_kill_s)
 
     false_positives = history.samples(SERVER_FP_SERIES)
-    allowed = max(steady_values(false_positives, times), default=0) + FALSE_POSITIVES_ALLOWED
+    allowed = steady_peak(false_positives, times) + FALSE_POSITIVES_ALLOWED
     later_counts = timed_values(samples_between(false_positives, last_kill_s, times.end_s))
     unstable_at_s += [at_s for at_s, count in later_counts if count > allowed]
 
@@ -256,11 +258,9 @@ def _member_time(history: History, series: str, period_s: Period) -> MemberTime 
     if not counts:
         return None
 
-    next_times_s = [at_s for at_s, _ in counts[1:]] + [end_s]
-    member_s = sum(
-        count * min(next_s - at_s, SAMPLE_GAP_S_MAX)
-        for (at_s, count), next_s in zip(counts, next_times_s, strict=True)
-    )
+    member_s = 0.0
+    for (at_s, count), (next_s, _) in pairwise([*counts, (end_s, 0)]):
+        member_s += count * min(next_s - at_s, SAMPLE_GAP_S_MAX)
 
     final_counts = [count for at_s, count in counts if at_s >= end_s - FINAL_WINDOW_S]
     return MemberTime(

@@ -11,7 +11,8 @@ from pydantic import Field
 
 from lab.checkers.links import log_flood
 from lab.checkers.links.link_numbers import FLOOD_LINK
-from lab.checkers.periods import Period, length_s
+from lab.checkers.log_backlog import total_backlog, trend_samples
+from lab.checkers.periods import length_s, merge_periods
 from lab.checkers.result import LinkResult, VerdictPart, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import covered_time_s, fit_line, samples_between, timed_values
@@ -60,9 +61,10 @@ def measure_quota(
     if quota is None or not (quota.get("bytes_per_s") and quota.get("normal_bytes_per_s")):
         return None
 
-    samples = samples_between(history.samples("kafka_throttle_s"), times.steady_end_s, times.end_s)
-    delays = timed_values(samples)
-    periods_s = _throttled_periods_s(delays, times.end_s)
+    # A long delay counts in full: the broker forgets its cause while the producer still waits.
+    delays = timed_values(samples_between(history.samples("kafka_throttle_s"), *times.judged_s))
+    waits_s = [(at_s, min(at_s + delay_s, times.end_s)) for at_s, delay_s in delays if delay_s > 0]
+    periods_s = merge_periods(waits_s, gap_s=THROTTLE_GAP_S_MAX)
     ends_throttled = any(times.end_s - end_s <= THROTTLE_GAP_S_MAX for _, end_s in periods_s)
 
     # The check of the flood "fired" if there was a backlog, and "recovered" once that had drained.
@@ -85,29 +87,9 @@ def measure_quota(
     )
 
 
-def _throttled_periods_s(delays: Sequence[tuple[float, float]], run_end_s: float) -> list[Period]:
-    """Merge the broker's delays, each given by its time and its length, into periods."""
-    periods_s: list[Period] = []
-    for at_s, delay_s in delays:
-        if delay_s <= 0:
-            continue
-
-        # A long delay counts in full: the broker forgets its cause while the producer still waits.
-        begin_s = at_s
-        end_s = at_s + delay_s
-        if periods_s and at_s - periods_s[-1][1] <= THROTTLE_GAP_S_MAX:
-            begin_s, previous_end_s = periods_s.pop()
-            end_s = max(previous_end_s, end_s)
-        periods_s.append((begin_s, min(end_s, run_end_s)))
-    return periods_s
-
-
 def _estimate_catch_up_s(history: History, times: RunTimes, returned_s: float) -> float | None:
     """Extend the backlog's trend to zero, and return that time, counted from Kafka's return."""
-    # The first half of the time is left out, because a shipper may still pause between retries.
-    undisturbed_s = max(returned_s, times.flood_end_s or 0.0)
-    from_s = (undisturbed_s + times.end_s) / 2
-    sizes = timed_values(samples_between(log_flood.total_backlog(history), from_s, times.end_s))
+    sizes = timed_values(trend_samples(total_backlog(history), times, returned_s))
     if covered_time_s(sizes) < TREND_S_MIN:
         return None
 

@@ -1,12 +1,11 @@
 """Judges whether and when the platform recovered, counted from the operator's first action.
 
-The platform has recovered once no *problem* has been present for `recovery_stable_s`. That means:
+The platform has recovered once no `Problem` has been present for `recovery_stable_s`. That means:
 the faults are healed, all shed load is back, all nodes are Ready, all pods run, none is
 terminating, and Consul's servers answer. Each step of the cascade (*link*) from the loss of nodes
 on must also be back in its steady range. The runner applies the same conditions to end a run early.
 """
 
-import math
 from collections.abc import Callable, Mapping, Sequence
 from typing import Literal, NamedTuple
 
@@ -18,7 +17,7 @@ from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
 from lab.checkers.requests import count_failed, requests_of_users
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import samples_after_steady, trailing_samples
+from lab.checkers.series import latest_time_s, samples_after_steady, trailing_samples
 from lab.checkers.sight import UNSEEN_AT_END, describe_gaps_at_end
 from lab.core.formatting import join_with_and
 from lab.core.reasons import ReasonCode
@@ -43,6 +42,15 @@ class Problem(NamedTuple):
 
 Conditions = Mapping[Problem, float | None]
 """Maps each possible problem to the time since which it has been absent, or to None if it lasts."""
+
+
+class _Health(NamedTuple):
+    """Declares a problem that is absent while the values of one series and target are steady."""
+
+    clause: str
+    series: str
+    target: str
+    is_steady: Callable[[float], bool]
 
 
 class LinkRecovery(VerdictPart):
@@ -116,25 +124,19 @@ def measure_recovery(
         return None
 
     fired = [link for link in links if link.status == "fired"]
-    actions = action_results(history, {link.link: link.fired_at_s or 0.0 for link in fired})
+    actions = action_results(history, fired_links=[link.link for link in fired])
     starts_s = [action.started_at_s for action in actions if action.started_at_s is not None]
     from_s = min(starts_s, default=times.from_release_s)
-
-    def elapsed_s(at_s: float | None) -> float | None:
-        return None if at_s is None else round(max(0.0, at_s - from_s), 1)
 
     conditions = all_conditions(judged_history, times, links)
     stable_s = history.experiment.recovery_stable_s
     recovered_s = recovered_at_s(conditions, times.end_s, stable_s)
     status, reason = _status_and_reason(conditions, links, times.end_s, stable_s)
 
-    user_requests = None
-    if requests is not None:
-        until_s = times.end_s if recovered_s is None else recovered_s
-        user_requests = requests_of_users(requests, (from_s, until_s))
-
+    until_s = times.end_s if recovered_s is None else recovered_s
+    user_requests = requests_of_users(requests or (), (from_s, until_s))
     link_recoveries = [
-        LinkRecovery(link=link.link, title=link.title, after_s=elapsed_s(link.recovered_at_s))
+        LinkRecovery(link=link.link, title=link.title, after_s=_lag_s(from_s, link.recovered_at_s))
         for link in fired
         if link.link not in (KAFKA_LINK, METASTABLE_LINK)
     ]
@@ -142,16 +144,20 @@ def measure_recovery(
         status=status,
         reason=reason,
         counted_from_s=from_s,
-        after_s=elapsed_s(recovered_s),
-        watched_s=elapsed_s(times.end_s) or 0.0,
+        after_s=_lag_s(from_s, recovered_s),
+        watched_s=round(max(0.0, times.end_s - from_s), 1),
         stable_s=stable_s,
         ended_early=_ended_early(history),
         links=link_recoveries,
         actions=actions,
-        requests=None if user_requests is None else len(user_requests),
-        requests_failed=None if user_requests is None else count_failed(user_requests),
+        requests=None if requests is None else len(user_requests),
+        requests_failed=None if requests is None else count_failed(user_requests),
         lost_lines=lost_lines,
     )
+
+
+def _lag_s(from_s: float, at_s: float | None) -> float | None:
+    return None if at_s is None else round(max(0.0, at_s - from_s), 1)
 
 
 def _status_and_reason(
@@ -179,8 +185,8 @@ def _status_and_reason(
 
 def recovered_at_s(conditions: Conditions, end_s: float, stable_s: float) -> float | None:
     """Return since when all problems have been absent, if that has lasted for `stable_s`."""
-    since_s = max(math.inf if at_s is None else at_s for at_s in conditions.values())
-    return since_s if end_s - since_s >= stable_s else None
+    since_s = latest_time_s(list(conditions.values()))
+    return since_s if since_s is not None and end_s - since_s >= stable_s else None
 
 
 def all_conditions(
@@ -195,29 +201,31 @@ def platform_conditions(history: History, times: RunTimes) -> Conditions:
     faults_over_s = times.from_release_s if history.phase_span_s("recovery") else None
     conditions = {Problem("the faults were not over"): faults_over_s}
 
-    pods = history.experiment.workload.pods
-    # Each row has the problem, the series and target that show it, and a test for a steady value.
-    checks: tuple[tuple[str, str, str, Callable[[float], bool]], ...] = (
-        ("nodes were NotReady", "nodes_not_ready", "cluster", lambda nodes: nodes == 0),
-        ("pods were missing", "pods_running", "lab", lambda running: running >= pods),
-        ("pods were terminating", "pods_terminating", "lab", lambda terminating: terminating == 0),
-        ("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
-    )
-    for clause, series, target, is_steady in checks:
-        samples = history.samples(series, target)
-        if history.should_have(series) and describe_gaps_at_end(history, times, series):
-            conditions[Problem(f"{series} was not measured", is_gap=True)] = None
+    for check in _health_checks(history.experiment.workload.pods):
+        samples = history.samples(check.series, check.target)
+        if history.should_have(check.series) and describe_gaps_at_end(history, times, check.series):
+            conditions[Problem(f"{check.series} was not measured", is_gap=True)] = None
         elif samples:
             later = samples_after_steady(samples, times)
-            steady_tail = trailing_samples(later, times.steady_end_s, is_steady)
-            conditions[Problem(clause)] = steady_tail[0].at_s if steady_tail else None
+            steady_tail = trailing_samples(later, times.steady_end_s, check.is_steady)
+            conditions[Problem(check.clause)] = steady_tail[0].at_s if steady_tail else None
 
-    # The fired links only explain why an action never started, which does not matter here.
-    for action in action_results(history, fired_at_s={}):
-        sheds_load = issubclass(OPERATOR_ACTIONS.get(action.action, object), LoadShedding)
+    for action in action_results(history):
+        action_class = OPERATOR_ACTIONS.get(action.action)
+        sheds_load = action_class is not None and issubclass(action_class, LoadShedding)
         if sheds_load and action.started_at_s is not None:
             conditions[Problem(f"{action.action} was still in place")] = action.ended_at_s
     return conditions
+
+
+def _health_checks(pods: int) -> list[_Health]:
+    return [
+        _Health("nodes were NotReady", "nodes_not_ready", "cluster", lambda count: count == 0),
+        _Health("pods were missing", "pods_running", "lab", lambda count: count >= pods),
+        _Health("pods were terminating", "pods_terminating", "lab", lambda count: count == 0),
+        # Any latency is steady, because a read without an answer has no value.
+        _Health("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
+    ]
 
 
 def link_conditions(links: Sequence[LinkResult]) -> Conditions:
@@ -253,9 +261,6 @@ def _ended_early(history: History) -> bool:
 
 
 def was_stopped_early(history: History) -> bool:
-    """Return whether `stop_early` ended the run.
-
-    If that was during the failure, the run says nothing about a recovery.
-    """
+    """Return whether the `stop_early` option ended the run, possibly before any recovery."""
     events = history.events_of("recovery")
     return any(event.reason_code == ReasonCode.STOPPED_EARLY for event in events)

@@ -1,13 +1,14 @@
-"""Reads the main moments of a run from its history.
+"""Reads from a run's history when its phases began and ended.
 
-A run has the phases steady, outage, flood and recovery, and then heals. The checkers take the
-normal ranges from the steady phase, and *judge* the time from its end to the end of the recovery
-phase. The *release* is the moment at which the last fault is healed.
+A run begins with a steady phase, which shows what is normal. Then a fault causes an outage. When
+the fault is healed (*released*), a flood of delayed logs follows, and then the recovery. The
+checkers *judge* the time from the end of the steady phase to the end of the recovery phase.
 """
 
 from dataclasses import dataclass
 from typing import Self
 
+from lab.checkers.periods import Period
 from lab.history.history import Event, History
 
 WARM_UP_SHARE = 1 / 3
@@ -66,6 +67,11 @@ class RunTimes:
         """Return the release, or the end of the steady phase if there was no fault."""
         return self.steady_end_s if self.release_s is None else self.release_s
 
+    @property
+    def judged_s(self) -> Period:
+        """Return the period from the end of the steady phase to the end of the run."""
+        return self.steady_end_s, self.end_s
+
     def is_judged(self, at_s: float) -> bool:
         """Return whether a moment lies between the end of the steady phase and that of the run."""
         return self.steady_end_s <= at_s <= self.end_s
@@ -96,18 +102,22 @@ def _last_heal_s(history: History) -> float | None:
 
 
 def _flood_end_s(history: History) -> float | None:
-    flood_s = history.phase_span_s("flood")
-    if flood_s is not None and flood_s[1] > flood_s[0]:
-        return flood_s[1]
+    if flood_s := history.phase_span_s("flood"):
+        begin_s, end_s = flood_s
+        if end_s > begin_s:
+            return end_s
 
-    # Without a flood phase, the end of a synthetic log burst counts.
+    # Without a flood phase, the load generator may have caused a burst of logs instead.
     burst = [event for event in history.events_of("locust") if event.get("profile") == "flood"]
     return max((event.at_s for event in burst if event.get("change") == "stop"), default=None)
 
 
 def _judged_until_s(history: History) -> float:
+    """Return the start of the final clean-up, or else the end of the recovery or of the history."""
     if heal_s := history.phase_span_s("heal"):
-        return heal_s[0]
+        begin_s, _ = heal_s
+        return begin_s
     if recovery_s := history.phase_span_s("recovery"):
-        return recovery_s[1]
+        _, end_s = recovery_s
+        return end_s
     return history.end_s

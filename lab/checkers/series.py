@@ -12,8 +12,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import groupby
 from operator import attrgetter
-from statistics import fmean, linear_regression
-from typing import NamedTuple
+from statistics import LinearRegression, fmean, linear_regression
 
 from lab.checkers.periods import Period
 from lab.checkers.result import SteadyRange
@@ -34,20 +33,6 @@ Series = Sequence[Sample]
 """The samples of one or more targets, in order of time."""
 
 
-class Crossing(NamedTuple):
-    """Says when a series reached a threshold, and on which target."""
-
-    at_s: float
-    target: str
-
-
-class Line(NamedTuple):
-    """Holds a linear trend: its change per second, and its value at the run clock's zero."""
-
-    slope: float
-    intercept: float
-
-
 # Reading a series
 
 
@@ -57,39 +42,39 @@ def attempted_samples(history: History, name: str) -> list[Sample]:
 
 
 def latencies_ms(history: History, name: str) -> list[Sample]:
-    """Return a series of requests, in which one without an answer has its probe's time-out."""
-    requests = attempted_samples(history, name)
-    return with_timeouts_as_values(requests, TIMED_OUT_MS[name], include_failures=True)
+    """Return a series of requests, in which each failed request has its probe's time-out."""
+    return with_failures_as_timeouts(attempted_samples(history, name), TIMED_OUT_MS[name])
 
 
-def with_timeouts_as_values(
-    points: Iterable[Sample], timeout_ms: float, *, include_failures: bool = False
-) -> list[Sample]:
-    """Give timed-out requests their time-out as the value, because they took at least as long.
+def with_timeouts_as_values(requests: Iterable[Sample], timeout_ms: float) -> list[Sample]:
+    """Give timed-out requests their time-out as the latency, because they took at least as long.
 
-    Args:
-        points: the requests, with their latencies in ms.
-        timeout_ms: the probe's time-out, for a sample that does not have its own.
-        include_failures: also give the time-out to requests that failed at once, so that failures
-            cannot improve a latency figure.
+    `timeout_ms` applies to a request that has not recorded its own time-out.
     """
-    requests = []
-    for request in points:
+    filled = []
+    for request in requests:
         if request.timed_out:
             waited_ms = request.timeout_s * 1000 if request.timeout_s else timeout_ms
-            requests.append(replace(request, value=waited_ms))
-        elif include_failures and request.value is None and request.asked:
-            requests.append(replace(request, value=timeout_ms))
+            filled.append(replace(request, value=waited_ms))
         else:
-            requests.append(request)
-    return requests
+            filled.append(request)
+    return filled
+
+
+def with_failures_as_timeouts(requests: Iterable[Sample], timeout_ms: float) -> list[Sample]:
+    """Give every failed request a time-out as its latency, so that it cannot improve a figure."""
+    filled = []
+    for request in with_timeouts_as_values(requests, timeout_ms):
+        has_failed = request.value is None and request.asked
+        filled.append(replace(request, value=timeout_ms) if has_failed else request)
+    return filled
 
 
 def combined_samples(history: History, name: str) -> list[Sample]:
     """Combine the targets' latest values into their sum or their maximum, as the series defines.
 
-    A sum needs a value from every target. A maximum needs a sample from every target, but these
-    samples may be missing, except for one.
+    There is no value until every target has been sampled. With the latest values 3, 4 and None,
+    the maximum is 4, but the sum is missing.
     """
     is_sum = find_series(name).targets == "sum"
     target_count = len(history.targets(name))
@@ -120,9 +105,9 @@ def by_target(series: Series) -> defaultdict[str, list[Sample]]:
     return defaultdict(list, {target: list(samples) for target, samples in groups})
 
 
-def samples_between(points: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
-    """Return the samples from `begin_s` up to, but without, `end_s`."""
-    return [sample for sample in points if begin_s <= sample.at_s < end_s]
+def samples_between(samples: Iterable[Sample], begin_s: float, end_s: float) -> list[Sample]:
+    """Return the samples from `begin_s` up to, but not including, `end_s`."""
+    return [sample for sample in samples if begin_s <= sample.at_s < end_s]
 
 
 def steady_samples(series: Series, times: RunTimes) -> list[Sample]:
@@ -136,7 +121,7 @@ def samples_after_steady(series: Series, times: RunTimes) -> list[Sample]:
 
 
 def trailing_samples(series: Series, since_s: float, fits: Callable[[float], bool]) -> list[Sample]:
-    """Return the unbroken run of last samples, from `since_s` on, whose values all fit."""
+    """Return the samples after the last one that is missing or does not fit, from `since_s` on."""
     trailing = []
     for sample in reversed(series):
         if sample.at_s < since_s or sample.value is None or not fits(sample.value):
@@ -146,10 +131,14 @@ def trailing_samples(series: Series, since_s: float, fits: Callable[[float], boo
 
 
 def sliding_windows(series: Series, window_s: float) -> Iterator[Series]:
-    """Yield for each sample the samples of the last `window_s` seconds, up to and including it."""
+    """Yield for each sample the samples of the last `window_s` seconds, up to and including it.
+
+    With samples at 0, 1 and 2 s and a `window_s` of 2, the windows are [0], [0, 1] and [1, 2].
+    """
     times_s = [sample.at_s for sample in series]
-    for end, at_s in enumerate(times_s, start=1):
-        yield series[bisect_right(times_s, at_s - window_s) : end]
+    for last, at_s in enumerate(times_s):
+        first = bisect_right(times_s, at_s - window_s)
+        yield series[first : last + 1]
 
 
 # Summarizing values
@@ -175,6 +164,11 @@ def steady_mean(series: Series, times: RunTimes) -> float:
     return fmean(steady_values(series, times) or [0.0])
 
 
+def steady_peak(series: Series, times: RunTimes) -> float:
+    """Return the largest value of the steady phase, or 0 if it has no values."""
+    return max(steady_values(series, times), default=0)
+
+
 def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
     """Return the range of the steady phase, or None if it has too few values."""
     values = steady_values(series, times)
@@ -184,7 +178,7 @@ def steady_range(series: Series, times: RunTimes) -> SteadyRange | None:
 
 
 def percentile(numbers: Sequence[float], share: float) -> float:
-    """Return the percentile by nearest rank, which is always a measured value.
+    """Return the percentile by nearest rank. For example, 0.5 of [1, 2, 8, 9] is 2.
 
     Raises:
         ValueError: there are no numbers, or the share is outside (0, 1].
@@ -212,14 +206,15 @@ def peak_after_steady(series: Series, times: RunTimes) -> float | None:
 
 def covered_time_s(points: Sequence[tuple[float, float]]) -> float:
     """Return the time from the first to the last of the `timed_values`, or 0 if there are none."""
-    return points[-1][0] - points[0][0] if points else 0.0
+    times_s = [at_s for at_s, _ in points]
+    return times_s[-1] - times_s[0] if times_s else 0.0
 
 
-def fit_line(points: Sequence[tuple[float, float]]) -> Line:
-    """Return the least-squares line through `timed_values`."""
+def fit_line(points: Sequence[tuple[float, float]]) -> LinearRegression:
+    """Return the least-squares line through `timed_values`. Its slope is the change per second."""
     times_s = [at_s for at_s, _ in points]
     values = [value for _, value in points]
-    return Line(*linear_regression(times_s, values))
+    return linear_regression(times_s, values)
 
 
 def has_enough_samples(series: Series) -> bool:
@@ -245,6 +240,12 @@ def failing_share(
     return shares
 
 
+def failure_streaks(requests: Series) -> list[list[Sample]]:
+    """Return each run of consecutive requests that got no answer."""
+    runs = groupby(requests, key=lambda request: request.value is None)
+    return [list(run) for has_failed, run in runs if has_failed]
+
+
 def seconds_since_good_value(
     series: Series, is_good: Callable[[float | None], bool]
 ) -> list[Sample]:
@@ -264,25 +265,33 @@ def seconds_since_good_value(
 def periods_above(samples: Iterable[Sample], threshold: float, sustained_s: float) -> list[Period]:
     """Return the periods of at least `sustained_s` in which every value reaches the threshold.
 
-    A period lasts from its first to its last sample, so with `sustained_s` 0, one sample is enough.
-    Missing samples do not interrupt a period.
+    With the values 1, 7, None, 9, 1 at 0 to 4 s and a threshold of 5, the only period is (1, 3).
+    So missing samples do not interrupt a period, and a single sample has the length 0.
     """
+    present = [sample for sample in samples if sample.value is not None]
+
     periods = []
-    for is_above, group in groupby(timed_values(samples), key=lambda point: point[1] >= threshold):
-        if is_above:
-            times_s = [at_s for at_s, _ in group]
-            if times_s[-1] - times_s[0] >= sustained_s:
-                periods.append((times_s[0], times_s[-1]))
+    for is_above, group in groupby(present, key=lambda sample: _reaches(sample, threshold)):
+        times_s = [sample.at_s for sample in group]
+        if is_above and times_s[-1] - times_s[0] >= sustained_s:
+            periods.append((times_s[0], times_s[-1]))
     return periods
 
 
-def first_crossing(series: Series, threshold: float, sustained_s: float) -> Crossing | None:
-    """Return the first time at which a target reached the threshold for `sustained_s`, if any."""
+def first_crossing(series: Series, threshold: float, sustained_s: float) -> Sample | None:
+    """Return the sample that begins the earliest of the `periods_above` of any one target."""
     crossings = []
-    for target, samples in by_target(series).items():
-        for begin_s, _ in periods_above(samples, threshold, sustained_s):
-            crossings.append(Crossing(begin_s, target))
-    return min(crossings, default=None)
+    for samples in by_target(series).values():
+        if periods_s := periods_above(samples, threshold, sustained_s):
+            begin_s, _ = min(periods_s)
+            # Several samples can have the same time, so the value is tested again.
+            above = [sample for sample in samples if _reaches(sample, threshold)]
+            crossings += [sample for sample in above if sample.at_s == begin_s]
+    return min(crossings, key=attrgetter("at_s"), default=None)
+
+
+def _reaches(sample: Sample, threshold: float) -> bool:
+    return sample.value is not None and sample.value >= threshold
 
 
 def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> float | None:
@@ -298,7 +307,7 @@ def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> floa
 
 
 def latest_time_s(moments_s: Sequence[float | None]) -> float | None:
-    """Return the latest moment. It is None if there are no moments, or if one is None (never)."""
+    """Return the latest moment, where None means "never". Without any moments, return None."""
     if None in moments_s:
         return None
     return max((at_s for at_s in moments_s if at_s is not None), default=None)

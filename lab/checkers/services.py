@@ -1,4 +1,4 @@
-"""Warns of failures of single services that the checks of the cascade's steps do not show.
+"""Warns of failures of single services that the other checks do not show.
 
 A container or a kubelet can exit, the load balancer can keep an old configuration, and a Consul
 server can fall behind the others. Each may explain a verdict, but none changes it.
@@ -38,24 +38,29 @@ def service_warnings(run: MeasuredRun) -> list[str]:
 
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
     """Yield one sentence for each service and way of exiting."""
-    # Each kill of Consul's leader excuses one later exit of a Consul server.
-    kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
-
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
+    for event in _unplanned_exits(history):
+        exits[event["service"], _describe_exit(event)].append(event)
+
+    for (service, how), events in exits.items():
+        first = events[0]
+        warning = f"{service} {how} at {clock.describe(first.at_s)}"
+        if len(events) > 1:
+            warning += f" ({len(events)} times in all)"
+        if first["reason"] == "OOMKilled":
+            warning += ", so later failures may be due to a lack of memory"
+        yield warning
+
+
+def _unplanned_exits(history: History) -> Iterator[Event]:
+    """Yield the exits of containers. Each kill of Consul's leader excuses one exit of a server."""
+    kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
     for event in history.events_of("service_exit"):
         is_consul_error = event["service"].startswith("consul-") and event["reason"] == "Error"
         if is_consul_error and kills_s and kills_s[0] <= event.at_s:
             kills_s.pop(0)
         else:
-            exits[event["service"], _describe_exit(event)].append(event)
-
-    for (service, how), events in exits.items():
-        warning = f"{service} {how} at {clock.describe(events[0].at_s)}"
-        if len(events) > 1:
-            warning += f" ({len(events)} times in all)"
-        if events[0]["reason"] == "OOMKilled":
-            warning += ", so later failures may be due to a lack of memory"
-        yield warning
+            yield event
 
 
 def _describe_exit(event: Event) -> str:
@@ -111,6 +116,7 @@ def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) ->
 def _lagging_periods_s(
     server_indexes: Series, all_indexes: Sequence[tuple[float, float]]
 ) -> list[Period]:
+    """Return the long periods in which one server kept its index while higher ones appeared."""
     periods_s = []
     for stuck_index, unchanged in groupby(timed_values(server_indexes), key=itemgetter(1)):
         seen_s = [at_s for at_s, _ in unchanged]
@@ -122,11 +128,9 @@ def _lagging_periods_s(
         for at_s, index in all_indexes:
             if index > stuck_index and seen_s[0] <= at_s <= seen_s[-1]:
                 appeared_at_s.setdefault(index, at_s)
-
-        moments_s = appeared_at_s.values()
-        if moments_s and max(moments_s) - min(moments_s) >= STUCK_S_MIN:
-            periods_s.append((min(moments_s), max(moments_s)))
-    return periods_s
+        if appeared_at_s:
+            periods_s.append((min(appeared_at_s.values()), max(appeared_at_s.values())))
+    return [period_s for period_s in periods_s if length_s(period_s) >= STUCK_S_MIN]
 
 
 def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
@@ -137,11 +141,12 @@ def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> 
 
     rendered_at_s = [at_s for (_, before), (at_s, count) in pairwise(renders) if count != before]
     comparisons = samples_after_steady(history.samples("lb_config_differs"), times)
-    # The comparisons between two renderings concern the same config. A value of 1 means "differs".
+
+    # Comparisons that follow the same number of renderings concern the same config.
     by_config = groupby(comparisons, key=lambda sample: bisect_right(rendered_at_s, sample.at_s))
 
     periods_s = []
-    for _, config_comparisons in by_config:
+    for _, config_comparisons in by_config:  # A value of 1 means that the config differs.
         periods_s += periods_above(config_comparisons, threshold=1, sustained_s=STUCK_S_MIN)
     if periods_s:
         yield (

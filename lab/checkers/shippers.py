@@ -21,6 +21,7 @@ from lab.checkers.series import (
     peak_value,
     present_values,
     samples_between,
+    steady_peak,
     steady_values,
     timed_values,
 )
@@ -147,13 +148,7 @@ def worst_shipper_total(series: str, history: History, times: RunTimes) -> Shipp
         return None
 
     if series == "shipper_catch_up_s":
-        took_s = [result.catch_up_s for result in results if result.catch_up_s is not None]
-        if len(took_s) == len(results):
-            return ShipperTotal(max(took_s), is_final=True)
-        # A shipper has not caught up, so it needs at least as long as the run watched it.
-        observed_s = results[0].observed_after_return_s
-        return None if observed_s is None else ShipperTotal(observed_s, is_final=False)
-
+        return _longest_catch_up(results)
     if series == "shipper_lost_lines":
         lost = max(result.missing if result.stuck else result.lost for result in results)
         is_delivering = any(result.backlog and not result.stuck for result in results)
@@ -161,6 +156,16 @@ def worst_shipper_total(series: str, history: History, times: RunTimes) -> Shipp
 
     duplicates = max(result.duplicates for result in results)
     return ShipperTotal(duplicates, is_final=not any(result.backlog for result in results))
+
+
+def _longest_catch_up(results: Sequence[ShipperResult]) -> ShipperTotal | None:
+    took_s = [result.catch_up_s for result in results if result.catch_up_s is not None]
+    if len(took_s) == len(results):
+        return ShipperTotal(max(took_s), is_final=True)
+
+    # A shipper has not caught up, so it needs at least as long as the run watched them all.
+    observed_s = results[0].observed_after_return_s
+    return None if observed_s is None else ShipperTotal(observed_s, is_final=False)
 
 
 def _shipper_result(
@@ -177,9 +182,8 @@ def _shipper_result(
 
     # Lines that waited in an evicted pod can no longer arrive, so they move from backlog to lost.
     evicted_backlog = _evicted_backlog(row, history, missing_periods)
-    evicted_lines = evicted_backlog
-    if any(is_eviction(event) for event in history.events_of("pod")):
-        evicted_lines += row.get("unsent_at_pod_end", row["gone_with_pod"])
+    had_evictions = any(is_eviction(event) for event in history.events_of("pod"))
+    evicted_lost = row.get("unsent_at_pod_end", row["gone_with_pod"]) if had_evictions else 0
 
     burst_cores = None
     catch_up_s = None
@@ -196,7 +200,7 @@ def _shipper_result(
         delivered=row["delivered"],
         lost=_count_lost(row) + evicted_backlog,
         backlog=row["backlog"] - evicted_backlog,
-        evicted=evicted_lines,
+        evicted=evicted_lost + evicted_backlog,
         stuck=not evicted_backlog and _is_stuck(row, history, times),
         filtered=_count_filtered(row),
         duplicates=row["duplicates"],
@@ -234,8 +238,8 @@ def _cpu_us_per_line(cores: Series, lines: int) -> float | None:
 def _evicted_backlog(row: Counts, history: History, missing: Sequence[MissingPeriod]) -> int:
     """Return the row's backlog if it belongs to evicted pods, and so is lost.
 
-    A row with `unsent_at_pod_end` has already left out these lines. A row without that field still
-    counts them while an evicted pod is terminating.
+    That is so if the shipper is stuck, an evicted pod is still terminating, and all missing lines
+    were written after the first eviction. A row with `unsent_at_pod_end` has already moved them.
     """
     if "unsent_at_pod_end" in row or not row.get("stuck") or not missing:
         return 0
@@ -251,6 +255,7 @@ def _evicted_backlog(row: Counts, history: History, missing: Sequence[MissingPer
 
 
 def _is_stuck(row: Counts, history: History, times: RunTimes) -> bool:
+    """Return whether a shipper has a backlog, and has stopped delivering it."""
     if not row["backlog"]:
         return False
     if "stuck" in row:
@@ -268,11 +273,10 @@ def _catch_up_s(row: Counts, history: History, times: RunTimes, returned_s: floa
     lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
 
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
-    steady_lag = max(steady_values(undelivered, times), default=0)
     never_coming = row["dropped"] + row["unaccounted"] + _count_filtered(row)
-    threshold = never_coming + steady_lag + NORMAL_LAG_S * lines_per_s
+    normal_lines = never_coming + steady_peak(undelivered, times) + NORMAL_LAG_S * lines_per_s
 
     for at_s, lines in timed_values(samples_between(undelivered, returned_s, times.end_s)):
-        if lines <= threshold:
+        if lines <= normal_lines:
             return round(at_s - returned_s, 1)
     return None

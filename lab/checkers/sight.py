@@ -1,11 +1,11 @@
-"""Finds the periods in which the lab did not see a series.
+"""Finds the periods in which the lab did not see a series, which would otherwise look like calm.
 
-A lost probe or watch would otherwise look like calm. A *gap* is a pause between two usable samples
-that is much longer than the series' usual interval. A series counts as *unseen* in a period if one
-gap is longer than `UNSEEN_S_MAX`, or if its gaps cover most of the period.
+A *gap* is a pause between two usable samples that is much longer than the series' usual interval.
+A series is *unseen* in a period if one gap is longer than `UNSEEN_S_MAX`, or if its gaps cover most
+of the period. A *target* is what a sample measures, such as a node.
 
 Each step of the cascade (*link*) is judged from a few series, its *sources*. It is *quiet* if they
-show no failure. A *target* is what a sample measures, such as a node.
+show no failure.
 """
 
 from collections.abc import Iterable, Sequence
@@ -14,7 +14,7 @@ from operator import attrgetter
 from statistics import median
 
 from lab.checkers.clock_jumps import lease_gaps
-from lab.checkers.periods import Period, length_s
+from lab.checkers.periods import Period, clip_periods, length_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -53,22 +53,21 @@ def without_unseen_claims(
     the end of the run loses its recovery.
     """
     sources = _required_sources(link, history)
-    changes: dict[str, object] = {}
+    if not sources:
+        return result
 
     used_samples: dict[str, Series] = {}  # These replace the history's samples of a source.
     if result.status == "quiet":
         if link.used_samples:
             used_samples[link.sources[0]] = link.used_samples(history)
         if gap := _describe_first_gap(history, times, sources, used_samples):
-            changes.update(status="unknown", reason=gap)
+            result = result.model_copy(update={"status": "unknown", "reason": gap})
 
-    if sources:
-        final_gap = describe_gaps_at_end(history, times, sources[0], used_samples.get(sources[0]))
-        if final_gap:
-            evidence = {**result.evidence, UNSEEN_AT_END: final_gap}
-            changes.update(recovered_at_s=None, evidence=evidence)
-
-    return result.model_copy(update=changes) if changes else result
+    main_source = sources[0]
+    if gap := describe_gaps_at_end(history, times, main_source, used_samples.get(main_source)):
+        evidence = {**result.evidence, UNSEEN_AT_END: gap}
+        result = result.model_copy(update={"recovered_at_s": None, "evidence": evidence})
+    return result
 
 
 def _required_sources(link: Link, history: History) -> list[str]:
@@ -86,14 +85,13 @@ def _describe_first_gap(
     history: History, times: RunTimes, sources: Sequence[str], used_samples: dict[str, Series]
 ) -> str | None:
     """Name the first source that was unseen as a whole, or else on one of the app nodes."""
-    judged_s = (times.steady_end_s, times.end_s)
     for series in sources:
-        if gap := describe_gaps(history, times, series, judged_s, used_samples.get(series)):
+        if gap := describe_gaps(history, times, series, times.judged_s, used_samples.get(series)):
             return gap
 
     for series in sources:
         app_nodes = _app_nodes_of(history, series)
-        if gap := describe_unseen_target(history, times, series, judged_s, app_nodes):
+        if gap := describe_unseen_target(history, times, series, times.judged_s, app_nodes):
             return gap
     return None
 
@@ -173,15 +171,10 @@ def _describe_unseen_time(
     history: History, times: RunTimes, period_s: Period, usable: Series, pause_s_max: float
 ) -> str | None:
     """Return words such as "for 45 of 300 s, first at 120 s", if the gaps are too long."""
-    begin_s, end_s = period_s
     seen_s = [sample.at_s for sample in samples_between(usable, times.begin_s, times.end_s)]
-
-    gaps_s = []
-    for last_s, next_s in pairwise([times.begin_s, *seen_s, times.end_s]):
-        if next_s - last_s > pause_s_max:
-            within_period_s = (max(last_s, begin_s), min(next_s, end_s))
-            if length_s(within_period_s) > 0:
-                gaps_s.append(within_period_s)
+    pauses_s = pairwise([times.begin_s, *seen_s, times.end_s])
+    long_s = [(last_s, next_s) for last_s, next_s in pauses_s if next_s - last_s > pause_s_max]
+    gaps_s = clip_periods(long_s, period_s)
     if not gaps_s:
         return None
 
@@ -190,7 +183,8 @@ def _describe_unseen_time(
     if longest_s <= UNSEEN_S_MAX and total_s <= MISSING_SHARE_MAX * length_s(period_s):
         return None
 
-    first_s = gaps_s[0][0] - history.origin_s
+    first_begin_s, _ = gaps_s[0]
+    first_s = first_begin_s - history.origin_s
     return f"for {total_s:.0f} of {length_s(period_s):.0f} s, first at {first_s:.0f} s"
 
 
@@ -235,14 +229,13 @@ def stale_periods(history: History) -> list[Period]:
     if min(peaks_s, default=0) <= UNSEEN_S_MAX:
         return []
 
-    ticks = groupby(lease_gaps(history), key=attrgetter("at_s"))
-    youngest = [(at_s, min(present_values(gaps), default=0)) for at_s, gaps in ticks]
+    ages_by_time = groupby(lease_gaps(history), key=attrgetter("at_s"))
+    youngest_s = {at_s: min(present_values(ages), default=0) for at_s, ages in ages_by_time}
 
     periods_s = []
-    for is_stale, group in groupby(youngest, key=lambda tick: tick[1] > UNSEEN_S_MAX):
+    for is_stale, group in groupby(youngest_s, key=lambda at_s: youngest_s[at_s] > UNSEEN_S_MAX):
         if is_stale:
-            stale_ticks = list(group)
-            first_s, age_s = stale_ticks[0]
-            last_s, _ = stale_ticks[-1]
-            periods_s.append((first_s - age_s, last_s))  # It began with the last renewal.
+            stale_at_s = list(group)
+            last_renewal_s = stale_at_s[0] - youngest_s[stale_at_s[0]]
+            periods_s.append((last_renewal_s, stale_at_s[-1]))
     return periods_s

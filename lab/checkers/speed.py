@@ -9,7 +9,7 @@ is the run's own steady phase, unless the run keeps the caps of another run to b
 """
 
 from statistics import median
-from typing import Literal, NamedTuple
+from typing import NamedTuple
 
 from lab.checkers.periods import Period, merge_periods
 from lab.checkers.run_times import RunTimes
@@ -39,6 +39,13 @@ class SpeedChange(NamedTuple):
 
     factor: float
     description: str
+
+
+class _Reference(NamedTuple):
+    """Holds the speed to compare with, and words such as "when the caps were set"."""
+
+    work_ms: float
+    origin: str
 
 
 def reference_settings(history: History) -> dict[str, float]:
@@ -80,35 +87,36 @@ def flood_slowdown(history: History) -> float | None:
     if times is None:
         return None
 
-    flood_s = planned_flood_s(history) or UNPLANNED_FLOOD_S
-    flood_end_s = min(times.end_s, times.from_release_s + flood_s)
     steady_ms = _median_work_ms(history, times.settled_s, times.steady_end_s)
-    flood_ms = _median_work_ms(history, times.from_release_s, flood_end_s)
+    flood_ms = _median_work_ms(history, *_after_release_s(history, times, flood_lengths=1))
     if not steady_ms or not flood_ms or flood_ms <= steady_ms:
         return None
     return round(flood_ms / steady_ms, 3)
 
 
-def describe_change(reference_ms: float, work_ms: float) -> str:
-    """Return words such as "1.5 times as fast", or "" if the speed is about the same."""
+def describe_change(reference_ms: float, work_ms: float) -> str | None:
+    """Return words such as "1.5 times as fast", or None if the speed is about the same."""
     speed_up = reference_ms / work_ms
     slowdown = work_ms / reference_ms
     if speed_up > SPEED_FACTOR_MAX:
         return f"{speed_up:.1f} times as fast"
     if slowdown > SPEED_FACTOR_MAX:
         return f"{slowdown:.1f} times as slow"
-    return ""
+    return None
 
 
 def measure_speed_up(history: History, times: RunTimes) -> SpeedChange | None:
     """Return how much faster the machine was in its fastest period, if that matters."""
-    return _compare_with_reference(history, _fastest_work_ms(history, times), "fast")
+    reference = _reference(history)
+    work_ms = _fastest_work_ms(history, times)
+    if reference is None or work_ms is None:
+        return None
+    return _change_if_large(reference.work_ms / work_ms, f"as fast as {reference.origin}")
 
 
 def measure_slowdown(history: History, times: RunTimes) -> SpeedChange | None:
     """Return how much slower the machine was after the steady phase, if that matters."""
-    work_ms = _median_work_ms(history, times.steady_end_s, times.end_s)
-    return _compare_with_reference(history, work_ms, "slow")
+    return _slowdown_between(history, *times.judged_s)
 
 
 def find_slowdowns(
@@ -119,61 +127,68 @@ def find_slowdowns(
     A window slides over the time after the steady phase. The steps at which its median is too slow
     are merged into periods, and each period gets the median change of its steps.
     """
-    change_by_step: dict[Period, SpeedChange] = {}
-    middle_s = times.steady_end_s
-    while middle_s < times.end_s:
-        begin_s = max(middle_s - WINDOW_S / 2, times.steady_end_s)
-        work_ms = _median_work_ms(history, begin_s, begin_s + WINDOW_S)
-        change = _compare_with_reference(history, work_ms, "slow")
+    # Each step is at the middle of its window, because the median changes when the middle does.
+    slow_steps: dict[float, SpeedChange] = {}
+    step_s = times.steady_end_s
+    while step_s < times.end_s:
+        begin_s = max(step_s - WINDOW_S / 2, times.steady_end_s)
+        change = _slowdown_between(history, begin_s, begin_s + WINDOW_S)
         if change and change.factor > factor_min:
-            # The median changes when the middle of the window does.
-            change_by_step[middle_s, middle_s + STEP_S] = change
-        middle_s += STEP_S
+            slow_steps[step_s] = change
+        step_s += STEP_S
 
     slowdowns = {}
-    for begin_s, end_s in merge_periods(change_by_step, gap_s=WINDOW_S):
-        changes = sorted(
-            change for (at_s, _), change in change_by_step.items() if begin_s <= at_s < end_s
-        )
+    slow_periods_s = [(at_s, at_s + STEP_S) for at_s in slow_steps]
+    for begin_s, end_s in merge_periods(slow_periods_s, gap_s=WINDOW_S):
+        changes = sorted(change for at_s, change in slow_steps.items() if begin_s <= at_s < end_s)
         slowdowns[begin_s, end_s] = changes[len(changes) // 2]
     return slowdowns
 
 
-def _compare_with_reference(
-    history: History, work_ms: float | None, direction: Literal["fast", "slow"]
-) -> SpeedChange | None:
-    """Return the change of speed, if it goes in this direction and is large enough to matter."""
-    reference = reference_settings(history)
-    reference_ms = reference.get(STEADY_SETTING)
-    if not work_ms or not reference_ms:
+def _slowdown_between(history: History, begin_s: float, end_s: float) -> SpeedChange | None:
+    reference = _reference(history)
+    work_ms = _median_work_ms(history, begin_s, end_s)
+    if reference is None or work_ms is None:
         return None
 
-    origin = "when the caps were set"
-    if history.sizing.caps_host_work_ms:  # The run keeps the caps of another run.
-        reference_ms = reference.get(FLOOD_SETTING, reference_ms)
-        origin = "in the run that set the caps"
-    elif direction == "slow" and history.sizing.control_flood_slowdown:
-        # A flood itself slows down cores that share a cache, as it did in the other run.
-        reference_ms *= history.sizing.control_flood_slowdown
+    # A flood itself slows down cores that share a cache, as it did in the run to compare with.
+    expected_slowdown = history.sizing.control_flood_slowdown
+    if expected_slowdown and not history.sizing.caps_host_work_ms:
         origin = "expected from the flood of the run that it is compared with"
+        reference = _Reference(reference.work_ms * expected_slowdown, origin)
+    return _change_if_large(work_ms / reference.work_ms, f"as slow as {reference.origin}")
 
-    factor = reference_ms / work_ms if direction == "fast" else work_ms / reference_ms
+
+def _reference(history: History) -> _Reference | None:
+    settings = reference_settings(history)
+    if STEADY_SETTING not in settings:
+        return None
+
+    steady_ms = settings[STEADY_SETTING]
+    if history.sizing.caps_host_work_ms:  # The run keeps the caps of another run.
+        return _Reference(settings.get(FLOOD_SETTING, steady_ms), "in the run that set the caps")
+    return _Reference(steady_ms, "when the caps were set")
+
+
+def _change_if_large(factor: float, comparison: str) -> SpeedChange | None:
     if factor <= SPEED_FACTOR_MAX:
         return None
-    return SpeedChange(factor, f"the machine was {factor:.1f} times as {direction} as {origin}")
+    return SpeedChange(factor, f"the machine was {factor:.1f} times {comparison}")
 
 
 def _fastest_work_ms(history: History, times: RunTimes) -> float | None:
-    flood_s = planned_flood_s(history) or UNPLANNED_FLOOD_S
-    released_s = times.from_release_s
+    flood_s = _after_release_s(history, times, flood_lengths=1)
+    until_nodes_return_s = _after_release_s(history, times, flood_lengths=2)
 
-    judged = (times.steady_end_s, times.end_s)
-    flood = (released_s, min(times.end_s, released_s + flood_s))
-    flood_and_return_of_nodes = (released_s, min(times.end_s, released_s + 2 * flood_s))
-
-    periods_s = (judged, flood, flood_and_return_of_nodes)
+    periods_s = (times.judged_s, flood_s, until_nodes_return_s)
     medians_ms = [_median_work_ms(history, *period_s) for period_s in periods_s]
     return min((median_ms for median_ms in medians_ms if median_ms), default=None)
+
+
+def _after_release_s(history: History, times: RunTimes, flood_lengths: int) -> Period:
+    """Return the period from the heal of the last fault, for a multiple of the planned flood."""
+    length_s = flood_lengths * (planned_flood_s(history) or UNPLANNED_FLOOD_S)
+    return times.from_release_s, min(times.end_s, times.from_release_s + length_s)
 
 
 def _median_work_ms(history: History, begin_s: float, end_s: float) -> float | None:

@@ -8,6 +8,7 @@ whether it did. An *app node* runs the workload, and a node is *lost* while it i
 """
 
 import math
+from collections import defaultdict
 from statistics import fmean
 from typing import Any
 
@@ -18,20 +19,20 @@ from lab.checkers.series import (
     present_values,
     samples_between,
     sliding_windows,
+    steady_mean,
     steady_values,
 )
 from lab.history.history import History, Sample
 
 SERIES = "system_services_cpu_cores"
 STEP_S = 4
-"""The series of `least_cpu_shares` has one sample in this time."""
 
 
 def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     """Return each app node's share at its worst, such as `{"worker2": 0.25}`.
 
     For a lost node, that is the grace period before the loss. For other nodes, it is the worst
-    window of that length between the heal and the end of the flood.
+    window of that length between the heal of the last fault and the end of the flood of logs.
     """
     window_s = history.experiment.shape.node_grace_period_s
     first_end_s = times.from_release_s + window_s
@@ -45,26 +46,22 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
         else:
             ends_s = [sample.at_s for sample in samples if first_end_s <= sample.at_s <= last_end_s]
 
-        window_means = []
-        for end_s in ends_s:
-            cores = present_values(samples_between(samples, end_s - window_s, end_s))
-            if cores:
-                window_means.append(fmean(cores))
-
-        steady_cores = steady_values(samples, times)
-        if window_means and any(steady_cores):
-            shares[node] = round(min(window_means) / fmean(steady_cores), 3)
+        windows = (samples_between(samples, end_s - window_s, end_s) for end_s in ends_s)
+        means_cores = [fmean(cores) for cores in map(present_values, windows) if cores]
+        cores_at_rest = steady_mean(samples, times)
+        if means_cores and cores_at_rest:
+            shares[node] = round(min(means_cores) / cores_at_rest, 3)
     return shares
 
 
 def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
-    """Return the share of the worst app node over time.
+    """Return the share of the worst app node over time, with one sample every `STEP_S`.
 
     Without a steady phase, the use in the whole run is the reference.
     """
     window_s = history.experiment.shape.node_grace_period_s
 
-    least_by_step: dict[int, float] = {}
+    shares_by_step = defaultdict(list)
     for samples in _samples_by_app_node(history).values():
         steady_cores = steady_values(samples, times) if times else present_values(samples)
         if not any(steady_cores):
@@ -74,10 +71,9 @@ def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
         present = [sample for sample in samples if sample.value is not None]
         for window in sliding_windows(present, window_s):
             step_s = STEP_S * math.ceil(window[-1].at_s / STEP_S)
-            share = fmean(present_values(window)) / cores_at_rest
-            least_by_step[step_s] = min(least_by_step.get(step_s, math.inf), share)
+            shares_by_step[step_s].append(fmean(present_values(window)) / cores_at_rest)
 
-    return [Sample(at_s, share) for at_s, share in sorted(least_by_step.items())]
+    return [Sample(at_s, min(shares)) for at_s, shares in sorted(shares_by_step.items())]
 
 
 def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
@@ -88,19 +84,16 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
     budgets = cpu_budgets(history)
     samples_by_node = by_target(history.samples(SERIES))
 
-    cores_at_rest = {}
-    for node in budgets:
-        steady_cores = steady_values(samples_by_node[node], times)
-        if any(steady_cores):
-            cores_at_rest[node] = fmean(steady_cores)
-    if not cores_at_rest:
+    cores_at_rest = {node: steady_mean(samples_by_node[node], times) for node in budgets}
+    nodes = [node for node in budgets if cores_at_rest[node]]
+    if not nodes:
         return None
 
-    node = min(cores_at_rest, key=lambda node: budgets[node]["kept_cores"] / cores_at_rest[node])
+    tightest = min(nodes, key=lambda node: budgets[node]["kept_cores"] / cores_at_rest[node])
     return {
-        "node": node,
-        "kept_cores": budgets[node]["kept_cores"],
-        "at_rest_cores": round(cores_at_rest[node], 4),
+        "node": tightest,
+        "kept_cores": budgets[tightest]["kept_cores"],
+        "at_rest_cores": round(cores_at_rest[tightest], 4),
     }
 
 

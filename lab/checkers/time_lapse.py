@@ -8,7 +8,7 @@ lines as fast as the nodes' CPU limits (*caps*) allow.
 
 from pydantic import Field
 
-from lab.checkers.links.log_flood import drained_at_s
+from lab.checkers.log_backlog import LogBacklog
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.speed import planned_flood_s
@@ -81,5 +81,5 @@ def _flood_length_s(history: History, returned_s: float) -> float | None:
     if times is None:
         return None
 
-    drained_s = drained_at_s(history, times, returned_s)
+    drained_s = LogBacklog.from_history(history, times).drained_at_s(returned_s)
     return None if drained_s is None else round(drained_s - returned_s, 1)

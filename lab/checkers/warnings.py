@@ -1,7 +1,7 @@
 """Lists the warnings, which may explain a verdict but never change it.
 
-Each warning is a function that yields a sentence for everything that it finds. The warnings run
-after the *doubts*, which do change a verdict, and leave out what a doubt has already said.
+Each function in `WARNINGS` gives a sentence for everything that it finds. The warnings run after
+the *doubts*, which do change a verdict, and leave out what a doubt has already said.
 
 A *cap* is the most CPU that a node may use, and its *multiple* is the cap divided by the node's use
 at rest. The *sizing* sets the caps. App nodes run the workload, and the core node runs the servers.
@@ -36,7 +36,7 @@ def _wrong_caps(run: MeasuredRun) -> Iterator[str]:
     if figures is None:
         return
 
-    achieved = figures.achieved_multiple  # A multiple is 0 if it was not recorded.
+    achieved = figures.achieved_multiple  # Either multiple is 0 if it was not recorded.
     if 0 < achieved < CAP_MULTIPLE_MIN:
         yield (
             f"the app nodes' cap was only {achieved:.2f} times their use before the fault, "

@@ -6,7 +6,7 @@ their *common time*, which lasts from the end of the steady phase to the end of 
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.deploys_failed import started_deploys
-from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.log_backlog import total_backlog
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, percentile, present_values, samples_between

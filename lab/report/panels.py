@@ -14,10 +14,10 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
 
-from lab.checkers.consul_reads import found_no_agent, reads_at_servers
-from lab.checkers.links.consul_slow import agent_reads, judged_p99
+from lab.checkers.consul_latency import judged_p99
+from lab.checkers.consul_reads import agent_reads, found_no_agent, reads_at_servers
 from lab.checkers.links.gossip_churn import churn_share
-from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.log_backlog import total_backlog
 from lab.checkers.machine import IDLE_SHARE_MIN
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (

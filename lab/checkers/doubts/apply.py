@@ -30,55 +30,44 @@ class RaisedDoubts:
 
 def raise_doubts(run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
     """Check every doubt, and work out what each finding could explain. Errors go to `crashes`."""
-    candidates = _collect_findings(run, crashes, has_steady_phase=has_steady_phase)
-    all_findings = [finding for _, finding in candidates]
-
-    results: list[DoubtResult] = []
-    for doubt, finding in candidates:
-        explained = crashes.attempt(find_explained, finding, all_findings, run)
-        explained = explained or Explained(links=[], limits=[])
-
-        if doubt.is_conditional:
-            is_needed = _matters(explained, run) and not _is_repeated(doubt, explained, results)
-            if not is_needed:
-                continue
-        results.append(_as_result(doubt, finding, explained, run))
-
-    rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
-    return RaisedDoubts(results, rules_out_held)
-
-
-def _collect_findings(
-    run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool
-) -> list[tuple[Doubt, Finding]]:
     candidates = []
     for doubt in DOUBTS:
         if has_steady_phase or not doubt.needs_steady_phase:
-            findings = crashes.attempt(doubt.findings, run, name=doubt.find.__name__) or []
-            candidates += [(doubt, finding) for finding in findings]
-    return candidates
+            candidates += [(doubt, finding) for finding in crashes.collect(doubt.find, run)]
+    all_findings = [finding for _, finding in candidates]
+
+    raised: list[DoubtResult] = []
+    for doubt, finding in candidates:
+        explained = crashes.attempt(find_explained, finding, all_findings, run)
+        result = _as_result(doubt, finding, explained or Explained(links=[], limits=[]), run)
+        is_needed = _matters(result, run) and not _is_repeated(result, raised)
+        if is_needed or not doubt.is_conditional:
+            raised.append(result)
+
+    rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
+    return RaisedDoubts(raised, rules_out_held)
 
 
-def _matters(explained: Explained, run: MeasuredRun) -> bool:
-    """Return whether the verdict or the expectation rests on one of the explained results."""
+def _matters(doubt: DoubtResult, run: MeasuredRun) -> bool:
+    """Return whether the verdict or the expectation rests on a result that the doubt explains."""
     expected = run.history.experiment.expected
-    if explained.limits or set(explained.links).intersection(expected.links):
+    if doubt.limits or set(doubt.links).intersection(expected.links):
         return True
 
-    statuses = {result.status for result in run.hypothesis if result.link in explained.links}
+    explained = [result for result in run.hypothesis if result.link in doubt.links]
     if run.answer == "deviated" and expected.verdict == "deviated":
         # An expected failure does not rest on the links that stayed quiet.
-        return "fired" in statuses
-    return bool(statuses)
+        return any(result.status == "fired" for result in explained)
+    return bool(explained)
 
 
-def _is_repeated(doubt: Doubt, explained: Explained, raised: Sequence[DoubtResult]) -> bool:
+def _is_repeated(doubt: DoubtResult, raised: Sequence[DoubtResult]) -> bool:
     """Return whether an earlier finding of the same doubt explains all of these links."""
     # A limit can need the periods of several findings, so none of them is redundant.
-    if explained.limits:
+    if doubt.limits:
         return False
 
-    links = set(explained.links)
+    links = set(doubt.links)
     return any(earlier.name == doubt.name and links <= set(earlier.links) for earlier in raised)
 
 

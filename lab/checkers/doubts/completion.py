@@ -1,8 +1,8 @@
 """Checks whether the run finished, and whether its history is whole.
 
-Each function that yields a `Finding` is a *doubt*, and the manual shows its docstring. A finding's
-`Scope` selects the results that it could explain, by default all of them. The *quiet* results, or
-passes, are the steps of the cascade (*links*) that did not happen, and the SLOs (*limits*) kept.
+Each function that yields a `Finding` is a *doubt*: a reason not to trust a result. Its docstring is
+its entry in the manual, which says when it is raised and what it could explain. A *quiet* result is
+a pass: a step of the cascade (*link*) that did not happen, or an SLO (*limit*) that was kept.
 """
 
 from collections import defaultdict

@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.limit_samples import limited_samples
-from lab.checkers.limits import LimitStatus, checked_period_s, measure_limit
+from lab.checkers.limits import LimitStatus, checked_period_s, judged_value
 from lab.checkers.links.link_numbers import NODE_LOSS_LINK, TRIGGER_LINKS
 from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER, fired_platform_links
 from lab.checkers.links.table import LINKS
@@ -77,9 +77,9 @@ def with_effects_of_lost_nodes(cause_s: Period, run: MeasuredRun) -> Period:
     if nodes_lost_s is None or not _lies_around(nodes_lost_s, cause_s):
         return cause_s
 
-    later_failures_s = [period_s for period_s in failures_s.values() if period_s[0] >= cause_s[0]]
-    unbroken_periods_s = merge_periods([cause_s, *later_failures_s], gap_s=ONSET_S)
-    return unbroken_periods_s[0]
+    since_s, _ = cause_s
+    later_s = [(begin_s, end_s) for begin_s, end_s in failures_s.values() if begin_s >= since_s]
+    return merge_periods([cause_s, *later_s], gap_s=ONSET_S)[0]
 
 
 def _links_in_scope(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
@@ -107,7 +107,7 @@ def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
 
 
 def _explained_quiet_links(scope: Scope, run: MeasuredRun) -> list[int]:
-    if not scope.overlaps((run.times.steady_end_s, run.times.end_s)):
+    if not scope.overlaps(run.times.judged_s):
         return []
 
     quiet = _links_in_scope(scope, "quiet", run)
@@ -164,12 +164,10 @@ def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: MeasuredRun) 
     excused_s = []
     for scope in scopes:
         if _selects_limit(scope, limit, run):
-            excused_s += [
-                (begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S) for begin_s, end_s in scope.periods_s
-            ]
+            for begin_s, end_s in scope.periods_s:
+                excused_s.append((begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S))
 
-    judged_s = (run.times.steady_end_s, run.times.end_s)
-    checked_s = checked_period_s(limit, run.history, run.times) or judged_s
+    checked_s = checked_period_s(limit, run.history, run.times) or run.times.judged_s
     remaining_s = subtract_periods(checked_s, excused_s)
     if not remaining_s:
         return False
@@ -181,8 +179,7 @@ def _is_broken_outside(limit: Limit, scopes: Sequence[Scope], run: MeasuredRun) 
     samples = _limit_samples_in(limit, remaining_s, run)
     if not present_values(samples):
         return False
-    value, _ = measure_limit(limit, samples)
-    return limit.is_broken_by(value)
+    return limit.is_broken_by(judged_value(limit, samples))
 
 
 def _limit_samples_in(limit: Limit, periods_s: Sequence[Period], run: MeasuredRun) -> list[Sample]:

@@ -1,12 +1,10 @@
-"""Checks whether faults, remedies and actions did what the experiment planned.
+"""Checks whether faults, remedies and an operator's actions did what the experiment planned.
 
-A platform that holds proves nothing if the fault never acted. So the lab checks the effect of
-everything that it injects, which is then *witnessed*. A *remedy* is a countermeasure at a fixed
-time, and a *runbook* is a list of an operator's *actions*.
+A platform that holds proves nothing if the fault never acted. So the lab measures the effect of
+everything that it injects, and then records it as "witnessed". A *remedy* is a countermeasure.
 
-Each function is a *doubt*, and the manual shows its docstring. The `Scope` of a `Finding` selects
-the results that it could explain, by default all of them. A *quiet* result is a pass, such as a
-step of the cascade (a *link*) that did not happen.
+Each function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
+manual. `Scope()` selects all results, and a *quiet* result is one that showed no failure.
 """
 
 from collections import Counter

@@ -1,12 +1,10 @@
-"""Checks whether the lab measured what the verdict relies on.
+"""Checks whether the lab measured what the verdict relies on, since missing data must not pass.
 
-What was not measured never passes. A *link*, which is one step of the cascade, is already unknown
-if its own series has gaps. The public functions here are *doubts* that cover the remaining ways of
-not seeing a failure, and the manual shows their docstrings. The `Scope` of a `Finding` selects the
-results that it could explain. A finding without a scope only rules out that the platform *held*.
+Each public function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
+manual. A `Finding` without a `Scope` only rules out the verdict that the platform *held*.
 
-The *hypothesis* consists of the links that decide the verdict. The *platform links* are those from
-the loss of nodes (3) on, whereas the earlier ones only show Kafka's outage and its load.
+A *link* is one numbered step of the cascade, and the *hypothesis* consists of the links that decide
+the verdict. Links 0 to 2 show Kafka's outage and its load, and later ones a failing *platform*.
 """
 
 from collections.abc import Iterator
@@ -64,7 +62,8 @@ def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
     if not periods_s:
         return
 
-    since_s = periods_s[0][0] - run.history.origin_s
+    first_begin_s, _ = periods_s[0]
+    since_s = first_begin_s - run.history.origin_s
     reason = (
         f"the lab lost sight of Kubernetes: from {since_s:.0f} s on "
         "it saw no node renew its lease, not even one without workload"

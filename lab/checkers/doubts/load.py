@@ -1,9 +1,8 @@
 """Checks whether the users sent the requests that the experiment asks for.
 
 Shares and percentiles leave out the requests that were never sent, so a load generator that falls
-behind makes a platform look better. `short_load` is a *doubt*: it yields a `Finding`, whose `Scope`
-selects the passed (*quiet*) results that the missing load could explain. The manual shows its
-docstring.
+behind makes a platform look better. `short_load` is a *doubt*: a reason not to trust the *quiet*
+results, which showed no failure. Its docstring is its entry in the manual.
 """
 
 from collections.abc import Iterator, Sequence
@@ -53,7 +52,8 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
         return
 
     asked = round(rate_per_s * (end_s - begin_s))
-    when = IncidentClock.from_history(run.history).describe(periods_s[0][0])
+    first_short_s, _ = periods_s[0]
+    when = IncidentClock.from_history(run.history).describe(first_short_s)
     reason = (
         f"the load fell short, first at {when}: "
         f"the users sent {len(sent_s):,} of {asked:,} requests; "
@@ -80,7 +80,8 @@ def _short_periods_s(sent_s: Sequence[float], rate_per_s: float) -> list[Period]
     """Return the periods in which requests at these moments fell too far behind the rate.
 
     The lag grows with the time that passes, and each request takes one interval off it. That finds
-    a pause as well as a low rate. The count restarts once the lag is gone or has been reported.
+    a pause as well as a low rate: at half the rate, the lag passes 5 s after about 11 s. The count
+    restarts once the lag is gone or has been reported.
     """
     interval_s = 1 / rate_per_s
     since_s = sent_s[0]

@@ -1,12 +1,11 @@
 """Checks whether the nodes and the probes got the CPU that the experiment asks for.
 
-All nodes share one machine, so other work can starve them just as a flood of logs does. Each public
-function is a *doubt*: it yields a `Finding` if the machine, and not the experiment, could explain a
-result. The finding's `Scope` selects these results, by default all of them at any time.
+All nodes share one machine, so other work can starve them just as a flood of logs does. A node is
+then *lost*: it becomes NotReady after a grace period without a heartbeat.
 
-A *link* is one step of the cascade. It fires (a failure) or stays *quiet* (a pass). A node's *cap*
-is the most CPU that it may use. A node is *lost* once it is NotReady, after a grace period without
-a heartbeat. The manual shows the doubts' docstrings.
+Each public function is a *doubt*: a reason not to trust the results that its `Scope` selects. Its
+docstring is its entry in the manual. A *link* is one numbered step of the cascade, and is *quiet*
+if it showed no failure.
 """
 
 from collections.abc import Iterator
@@ -122,7 +121,8 @@ def saturation(run: MeasuredRun) -> Iterator[Finding]:
     except_links = () if first_loss else (NODE_LOSS_LINK, EVICTION_LINK)
     clock = IncidentClock.from_history(run.history)
     for stall in find_stalls(run.history):
-        evidence = f"at {clock.describe(stall.period_s[0])}, {stall.description}"
+        begin_s, _ = stall.period_s
+        evidence = f"at {clock.describe(begin_s)}, {stall.description}"
         scope = Scope(periods_s=[stall.period_s], except_links=except_links)
         yield _saturation_finding(run, evidence, scope)
 
@@ -143,7 +143,8 @@ def _saturated_first_loss(run: MeasuredRun) -> Finding | None:
     states = ready_intervals(run.history, run.times.end_s)[node]
     ready_from_s = [state.begin_s for state in states if not state.is_lost]
     back_s = min((at_s for at_s in ready_from_s if at_s > lost_s), default=run.times.end_s)
-    cause_s = (lost_s - grace_s, shortage_end_s(run.history, node, (lost_s, back_s), grace_s))
+    cause_end_s = shortage_end_s(run.history, node, (lost_s, back_s), window_s=grace_s)
+    cause_s = (lost_s - grace_s, cause_end_s)
 
     evidence = f"in the {grace_s:g} s before {node} was lost, {shortage}"
     scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])

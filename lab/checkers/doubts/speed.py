@@ -4,9 +4,8 @@ A node's *cap* is the most CPU that it may use, and is `shape.cap_multiple` time
 Under a fixed cap, a faster machine can prevent a collapse, and a slower one can cause it. A run is
 *compared* if it is judged against another run, such as a run with a fix against one without.
 
-Each public function is a *doubt*, and the manual shows its docstring. The `Scope` of a `Finding`
-selects the results that it could explain. A *link* is one step of the cascade, and is *quiet* if
-that step did not happen.
+Each public function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
+manual. A *link* is one numbered step of the cascade, and is *quiet* if it showed no failure.
 """
 
 from collections.abc import Iterator
@@ -86,6 +85,5 @@ def unseen_speed(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held" or not was_probed:
         return
 
-    judged_s = (run.times.steady_end_s, run.times.end_s)
-    if gaps := describe_gaps(run.history, run.times, speed.SERIES, judged_s):
+    if gaps := describe_gaps(run.history, run.times, speed.SERIES, run.times.judged_s):
         yield Finding(f"the machine's speed is unknown, because {gaps}")

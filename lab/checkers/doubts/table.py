@@ -52,10 +52,6 @@ class Doubt:
         sentence = " ".join(self._paragraphs()[1:])
         return sentence.removeprefix("It could explain ").removesuffix(".")
 
-    def findings(self, run: MeasuredRun) -> list[Finding]:
-        """Run the check to its end, so that any error in it is raised here."""
-        return list(self.find(run))
-
     def _paragraphs(self) -> list[str]:
         docstring = inspect.getdoc(self.find) or ""
         return [unwrap(paragraph) for paragraph in docstring.split("\n\n")]

@@ -4,8 +4,8 @@ In a *time-lapse*, the pods write the logs of a long outage during a short pause
 hard work, for which the nodes' CPU limits (*caps*) are lifted. When Kafka returns, all lines must
 be written, and the nodes must be at rest under their caps again.
 
-`harmful_time_lapse` is a *doubt*, and the manual shows its docstring. The `Scope` of its `Finding`
-selects the failures, or the passed (*quiet*) results, that the time-lapse could explain.
+`harmful_time_lapse` is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
+manual. A *quiet* result is one that showed no failure.
 """
 
 from collections.abc import Iterator
@@ -43,25 +43,27 @@ def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
         return
 
     problems = []
-    passes = None
+    explained_passes = None
     if backlog.written_s < WRITTEN_SHARE_MIN * backlog.asked_s:
         problems.append(
             f"the pods wrote the logs of only {backlog.written_s:.0f} s "
             f"instead of {backlog.asked_s:g} s"
         )
-        passes = Scope(except_links=(KAFKA_LINK,))
+        explained_passes = Scope(except_links=(KAFKA_LINK,))
 
-    failures = None
+    explained_failures = None
     if unrest := list(_describe_unrest(run, returned_s=end.at_s)):
         problems += unrest
-        failures = Scope(periods_s=since(begin.at_s))
+        explained_failures = Scope(periods_s=since(begin.at_s))
 
     if problems:
         reason = (
             f"the backlog was not written without harm: {'; '.join(problems)}; "
             "lengthen the pause with outage_s, and also set workload.backlog_s"
         )
-        yield Finding(reason, explains_failures=failures, explains_passes=passes)
+        yield Finding(
+            reason, explains_failures=explained_failures, explains_passes=explained_passes
+        )
 
 
 def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:

@@ -1,17 +1,15 @@
-"""Checks link 0: the Kafka broker does not answer.
+"""Checks link 0 of the cascade: the Kafka broker does not answer.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-A probe keeps asking the broker for its metadata, and this link fires at the start of the first
-silence that is too long to be chance.
+A probe keeps asking the broker for its metadata. The link *fires* at the start of the first silence
+that is too long to be chance. Without such a silence, it is *quiet*.
 """
-
-from itertools import groupby
 
 from lab.checkers.links.link_numbers import KAFKA_LINK
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
+    failure_streaks,
     peak_value,
     recovery_time_s,
     samples_after_steady,
@@ -55,11 +53,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def _first_silence_at_s(requests: Series) -> float | None:
-    for is_silent, group in groupby(requests, key=lambda request: request.value is None):
-        if not is_silent:
-            continue
-
-        unanswered = list(group)
+    for unanswered in failure_streaks(requests):
         length_s = unanswered[-1].at_s - unanswered[0].at_s
         if len(unanswered) >= CONSECUTIVE_FAILURES and length_s >= SILENCE_S_MIN:
             return unanswered[0].at_s

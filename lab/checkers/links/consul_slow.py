@@ -1,21 +1,34 @@
-"""Checks link 6: Consul answers slowly, or fails to answer.
+"""Checks link 6 of the cascade: Consul answers slowly, or fails to answer.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-
-Probes read from Consul in two *places*: through the pods' own agents, and at the servers. The link
-follows the p99 and the share of failures of each place in a sliding window. Both places have the
-same threshold, which derives from the agents' reads in the steady phase.
+Probes read from Consul on two *routes*: through the pods' own agents, and directly at the servers.
+The link *fires* if, in a sliding window on either route, the p99 is far above normal or too many
+reads fail. Otherwise it is *quiet*. The agents' reads in the steady phase define what is normal.
 """
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Self
 
 from lab.checkers.conditions import is_unanswered
-from lab.checkers.consul_reads import found_no_agent, reads_at_servers, reads_that_reached_consul
+from lab.checkers.consul_latency import (
+    SLOW_READS_MIN,
+    WINDOW_READS_MIN,
+    capped_p99,
+    p99_ms_between,
+    sliding_p99,
+)
+from lab.checkers.consul_reads import (
+    READ_TIMEOUT_MS,
+    READ_WINDOW_S,
+    agent_reads,
+    found_no_agent,
+    reads_at_servers,
+    slow_read_ms_min,
+)
 from lab.checkers.links.link_numbers import CONSUL_LINK, EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
 from lab.checkers.onset import failures_onset_s
+from lab.checkers.periods import Period
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -28,32 +41,17 @@ from lab.checkers.series import (
     peak_value,
     percentile,
     periods_above,
-    present_values,
     recovery_time_s,
     samples_after_steady,
-    samples_between,
-    series_percentile,
-    sliding_windows,
     steady_values,
     with_timeouts_as_values,
 )
 from lab.core.formatting import number, pluralize
 from lab.core.nodes import CAP_PERIOD_S
-from lab.core.series import TIMED_OUT_MS
-from lab.history.history import Event, History, Sample
-
-READ_TIMEOUT_MS = TIMED_OUT_MS["agent_read_ms"]
-READ_WINDOW_S = 20
-"""A sliding window of this length has about 30 reads, and is much shorter than the flood."""
-WINDOW_READS_MIN = 10
-"""A window needs this many reads for a p99."""
-SLOW_READS_MIN = 3
-"""This many reads must be slow, because on a busy host single reads take ten times as long."""
+from lab.history.history import Event, History
 
 SLOW_P99_FACTOR = 10
 """The link fires at this multiple of the steady p99, which is clearly slow."""
-THRESHOLD_MS_MIN = 250
-"""Users do not notice a shorter read, and a throttled node stalls for up to 100 ms."""
 RECOVERED_P99_FACTOR = 3
 """Recovery needs at most this multiple of the steady p99. The p99 of 30 reads varies twofold."""
 FAILED_SHARE_MIN = 0.2
@@ -61,17 +59,17 @@ FAILED_SHARE_MIN = 0.2
 
 THROUGH_AGENTS = "through the agents"
 AT_SERVERS = "at the servers"
-CAUSES_BY_PLACE = {
+CAUSES_BY_ROUTE = {
     AT_SERVERS: (EVICTION_LINK, GOSSIP_LINK),
     THROUGH_AGENTS: (STARVATION_LINK, GOSSIP_LINK),
 }
-"""The links that can slow down each place. Evictions change the catalog, which wakes the blocking
-queries at the servers. A starved node slows down only its own agents."""
+"""The links that can slow down each route, the likeliest first. Evictions change the catalog, which
+wakes the blocking queries at the servers. A starved node slows down only its own agents."""
 
 
 @dataclass(frozen=True, slots=True)
-class _Place:
-    """Holds the reads in one place, and their sliding figures after the steady phase."""
+class _Route:
+    """Holds the reads on one route, and their sliding figures after the steady phase."""
 
     name: str
     reads: Series
@@ -81,15 +79,12 @@ class _Place:
     @classmethod
     def from_reads(cls, name: str, reads: Series, times: RunTimes) -> Self:
         reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS)
-        p99_ms = samples_after_steady(_sliding_p99(reads), times)
+        p99_ms = samples_after_steady(sliding_p99(reads), times)
         failed_share = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
         return cls(name, reads, p99_ms, samples_after_steady(failed_share, times))
 
-    def first_bad_window_s(self, threshold_ms: float) -> float | None:
-        """Return the end of the first window that was too slow or had too many failures."""
-        slow_s = periods_above(self.p99_ms, threshold_ms, sustained_s=0)
-        failing_s = periods_above(self.failed_share, FAILED_SHARE_MIN, sustained_s=0)
-        return min((begin_s for begin_s, _ in slow_s + failing_s), default=None)
+    def slow_periods_s(self, threshold_ms: float) -> list[Period]:
+        return periods_above(self.p99_ms, threshold_ms, sustained_s=0)
 
     def recovered_at_s(self, fast_ms: float, since_s: float) -> float | None:
         just_below_threshold = math.nextafter(FAILED_SHARE_MIN, 0)
@@ -98,11 +93,20 @@ class _Place:
         return latest_time_s([fast_s, answered_s])
 
 
+@dataclass(frozen=True, slots=True)
+class _Slowdown:
+    """Holds a route that fires the link, its first bad read, and the first window to confirm it."""
+
+    route: _Route
+    onset_s: float
+    confirmed_s: float
+
+
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if a window's p99 is far above the steady one, or if too many of its reads fail."""
     reads = agent_reads(history)
-    agents = _Place.from_reads(THROUGH_AGENTS, reads, times)
-    servers = _Place.from_reads(AT_SERVERS, reads_at_servers(history), times)
+    agents = _Route.from_reads(THROUGH_AGENTS, reads, times)
+    servers = _Route.from_reads(AT_SERVERS, reads_at_servers(history), times)
 
     steady_ms = steady_values(agents.reads, times)
     if len(steady_ms) < WINDOW_READS_MIN:
@@ -120,13 +124,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     steady = SteadyRange(low=percentile(steady_ms, 0.01), high=steady_p99_ms, n=len(steady_ms))
     measurement = Measurement(LINK, steady, peak_value([*agents.p99_ms, *servers.p99_ms]), evidence)
 
-    bad_places = []
-    for place in (agents, servers):
-        confirmed_s = place.first_bad_window_s(threshold_ms)
-        if confirmed_s is not None:
-            bad_places.append((place, confirmed_s))
-    if bad_places:
-        return _fired_result(history, times, bad_places, threshold_ms, measurement)
+    if slowdowns := _find_slowdowns([agents, servers], threshold_ms):
+        return _fired_result(history, times, slowdowns, threshold_ms, measurement)
 
     if max(len(agents.failed_share), len(servers.failed_share)) < WINDOW_READS_MIN:
         return measurement.unknown("too few reads after the steady phase")
@@ -142,61 +141,60 @@ def _threshold_ms(history: History, steady_p99_ms: float) -> float:
     # A node's CPU limit (its cap) is enforced per period, and a longer period stalls even a healthy
     # node for longer. Consul does not cause that part of the steady p99, so it is not multiplied.
     extra_stall_ms = 1000 * (history.experiment.shape.cap_period_s - CAP_PERIOD_S)
-    return max(SLOW_P99_FACTOR * (steady_p99_ms - extra_stall_ms), _lowest_threshold_ms(history))
+    return max(SLOW_P99_FACTOR * (steady_p99_ms - extra_stall_ms), slow_read_ms_min(history))
 
 
-def _lowest_threshold_ms(history: History) -> float:
-    """Return `THRESHOLD_MS_MIN`, scaled to the time for which this run's cap can stall a node."""
-    return THRESHOLD_MS_MIN * history.experiment.shape.cap_period_s / CAP_PERIOD_S
+def _find_slowdowns(routes: Sequence[_Route], threshold_ms: float) -> list[_Slowdown]:
+    slowdowns = []
+    for route in routes:
+        slow_s = route.slow_periods_s(threshold_ms)
+        failing_s = periods_above(route.failed_share, FAILED_SHARE_MIN, sustained_s=0)
+        if slow_s or failing_s:
+            confirmed_s = min(begin_s for begin_s, _ in slow_s + failing_s)
+            onset_s = failures_onset_s(route.reads, READ_WINDOW_S, confirmed_s, threshold_ms)
+            slowdowns.append(_Slowdown(route, onset_s, confirmed_s))
+    return slowdowns
 
 
 def _fired_result(
     history: History,
     times: RunTimes,
-    bad_places: Sequence[tuple[_Place, float]],
+    slowdowns: Sequence[_Slowdown],
     threshold_ms: float,
     measurement: Measurement,
 ) -> LinkResult:
-    """Build the result from the places that fired, each with the end of its first bad window."""
-    places = [place for place, _ in bad_places]
+    routes = [slowdown.route for slowdown in slowdowns]
+    onset_s = min(slowdown.onset_s for slowdown in slowdowns)
+    confirmed_s = min(slowdown.confirmed_s for slowdown in slowdowns)
 
-    # The link is dated by the first of the bad reads, not by the window that confirmed them.
-    onset_s = min(
-        failures_onset_s(place.reads, READ_WINDOW_S, confirmed_s, threshold_ms)
-        for place, confirmed_s in bad_places
-    )
-    fired_at_s = max(onset_s, times.steady_end_s)
+    fast_ms = max(RECOVERED_P99_FACTOR * measurement.steady.high, slow_read_ms_min(history) / 2)
+    recovered_at_s = latest_time_s([route.recovered_at_s(fast_ms, confirmed_s) for route in routes])
 
-    first_confirmed_s = min(confirmed_s for _, confirmed_s in bad_places)
-    fast_ms = max(RECOVERED_P99_FACTOR * measurement.steady.high, _lowest_threshold_ms(history) / 2)
-    recoveries_s = [place.recovered_at_s(fast_ms, first_confirmed_s) for place in places]
-
-    reason = _describe_bad_places(places, threshold_ms)
+    reason = _describe_bad_routes(routes, threshold_ms)
     if (measurement.peak or 0) >= threshold_ms:
         reason = f"the {_describe_rise(measurement.steady.high, measurement.peak)}; {reason}"
 
-    # The servers are the last place, and their causes rank first.
-    causes = [cause for place in reversed(places) for cause in CAUSES_BY_PLACE[place.name]]
+    # The servers are the last route, and their causes rank first.
+    causes = [cause for route in reversed(routes) for cause in CAUSES_BY_ROUTE[route.name]]
     measurement.evidence["explained_by"] = list(dict.fromkeys(causes))
-    return measurement.fired(reason, fired_at_s, latest_time_s(recoveries_s))
+    return measurement.fired(reason, max(onset_s, times.steady_end_s), recovered_at_s)
 
 
-def _describe_bad_places(places: Sequence[_Place], threshold_ms: float) -> str:
-    """Say where the reads were slow, and how many failed if that alone fires the link."""
+def _describe_bad_routes(routes: Sequence[_Route], threshold_ms: float) -> str:
+    """Say on which routes the reads were slow, and on which too many failed."""
     clauses = []
 
-    peaks_ms = {place.name: peak_value(place.p99_ms) or 0 for place in places}
-    slow = [name for name, peak_ms in peaks_ms.items() if peak_ms >= threshold_ms]
+    slow = [route.name for route in routes if route.slow_periods_s(threshold_ms)]
     if slow:
         where = " and ".join(slow)
         clauses.append(f"it passed the threshold of {number(threshold_ms, 'ms')} {where}")
 
-    for place in places:
-        failed_share = peak_value(place.failed_share) or 0
+    for route in routes:
+        failed_share = peak_value(route.failed_share) or 0
         if failed_share >= FAILED_SHARE_MIN:
             share = number(failed_share, "share")
             clauses.append(
-                f"up to {share} of the reads {place.name} within {READ_WINDOW_S} s failed"
+                f"up to {share} of the reads {route.name} within {READ_WINDOW_S} s failed"
             )
     return "; ".join(clauses)
 
@@ -222,75 +220,6 @@ def _collect_evidence(
             for series in ("consul_read_ms", "consul_write_ms")
         },
     }
-
-
-def agent_reads(history: History) -> list[Sample]:
-    """Return the reads through the pods' agents that reached Consul."""
-    return reads_that_reached_consul(history, _lowest_threshold_ms(history), READ_WINDOW_S)
-
-
-def p99_ms_between(reads: Series, begin_s: float, end_s: float) -> float | None:
-    """Return the p99 of the reads in a period. A read without an answer counts as a time-out."""
-    reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS, include_failures=True)
-    return series_percentile([read for read in reads if begin_s <= read.at_s <= end_s], 0.99)
-
-
-def capped_p99(numbers: Sequence[float]) -> float:
-    """Return the p99, but at most the `SLOW_READS_MIN`-th largest number, to ignore outliers."""
-    rank = min(math.ceil(0.99 * len(numbers)), len(numbers) - SLOW_READS_MIN + 1)
-    return sorted(numbers)[max(rank, 1) - 1]
-
-
-def _sliding_p99(reads: Series) -> list[Sample]:
-    p99s = []
-    for window in sliding_windows(reads, READ_WINDOW_S):
-        values_ms = present_values(window)
-        p99_ms = capped_p99(values_ms) if len(values_ms) >= WINDOW_READS_MIN else None
-        p99s.append(Sample(window[-1].at_s, p99_ms, "too few reads"))
-    return p99s
-
-
-def judged_p99(samples: Series) -> list[Sample]:
-    """Return the sliding p99 that charts show.
-
-    A read that timed out counts with its time-out. Other failures have no latency.
-    """
-    reads = with_timeouts_as_values(samples, READ_TIMEOUT_MS)
-
-    shown = []
-    for read, p99 in zip(reads, _sliding_p99(reads), strict=True):
-        # A failed read stands in for a missing p99, so that the chart's legend says "no answer".
-        has_no_figure = read.value is None and p99.value is None
-        shown.append(read if has_no_figure else p99)
-    return shown
-
-
-def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
-    """Return the higher `judged_p99` of both places at each read. Its peak is that of the link."""
-    # Reads from before the load had settled are left out, as they are in the steady p99.
-    since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S) if times else 0.0
-
-    at_agents = judged_p99(samples_between(agent_reads(history), since_s, math.inf))
-    at_servers = judged_p99(samples_between(reads_at_servers(history), since_s, math.inf))
-    return highest_recent_values([at_agents, at_servers])
-
-
-def highest_recent_values(places: Iterable[Series]) -> list[Sample]:
-    """Merge one series per place into a series of the highest of their latest values.
-
-    A value that is older than a window no longer counts.
-    """
-    timeline = [(sample, place) for place, series in enumerate(places) for sample in series]
-    timeline.sort(key=lambda entry: entry[0].at_s)
-
-    latest_by_place: dict[int, Sample] = {}
-    highest = []
-    for sample, place in timeline:
-        latest_by_place[place] = sample
-        now_s = sample.at_s
-        recent = [last for last in latest_by_place.values() if now_s - last.at_s < READ_WINDOW_S]
-        highest.append(Sample(now_s, peak_value(recent)))
-    return highest
 
 
 def _describe_slowdown(result: LinkResult, _: RunTimes) -> str:

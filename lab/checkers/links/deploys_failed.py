@@ -1,10 +1,8 @@
-"""Checks link 9: deploys fail.
-
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+"""Checks link 9 of the cascade: deploys fail.
 
 A probe keeps deploying a canary service in the steps of `CAUSES_BY_STEP`. Each deploy leaves one
-sample, with its duration or with the step that failed. That step tells which earlier link is the
-likely cause.
+sample, with its duration or with the step that failed. The link *fires* if deploys fail in a row,
+and is *quiet* otherwise. The failed step tells which earlier link is the likely cause.
 """
 
 from collections import Counter
@@ -24,6 +22,7 @@ from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
+    failure_streaks,
     peak_value,
     present_values,
     recovery_time_s,
@@ -64,15 +63,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     steady_streak = max(present_values(consecutive_failures(before)))
     steady = SteadyRange(low=0, high=steady_streak, n=len(before))
-    streaks = consecutive_failures(later)
-    measurement = Measurement(LINK, steady, peak_value(streaks), _collect_evidence(before, later))
+    in_a_row = consecutive_failures(later)
+    measurement = Measurement(LINK, steady, peak_value(in_a_row), _collect_evidence(before, later))
 
     failures = _failures_by_step(later)
     if not failures:
         return measurement.quiet(f"none of {len(later)} deploys failed")
 
-    first_failure = _start_of_first_streak(later, streaks)
-    if first_failure is None:
+    streaks = [streak for streak in failure_streaks(later) if len(streak) >= CONSECUTIVE_FAILURES]
+    if not streaks:
         return measurement.quiet(
             f"{failures.total()} of {len(later)} deploys failed, "
             f"but never {CONSECUTIVE_FAILURES} in a row"
@@ -83,9 +82,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
         f"up to {measurement.peak:,.0f} deploys in a row failed; "
         f"failures of {len(later)} deploys: {steps}"
     )
+    first_failure, *_ = streaks[0]
     fired_at_s = max(turned_bad_at_s(first_failure), times.steady_end_s)
     measurement.evidence["explained_by"] = list(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
-    recovered_at_s = recovery_time_s(streaks, threshold=0, fired_at_s=fired_at_s)
+    recovered_at_s = recovery_time_s(in_a_row, threshold=0, fired_at_s=fired_at_s)
     return measurement.fired(reason, fired_at_s, recovered_at_s)
 
 
@@ -93,17 +93,6 @@ def started_deploys(history: History) -> list[Sample]:
     """Return the deploys that succeeded or failed, without those that the probe could not start."""
     deploys = history.samples("deploy_ms")
     return [deploy for deploy in deploys if deploy.reason_code not in NOT_STARTED]
-
-
-def _start_of_first_streak(deploys: Series, streaks: Series) -> Sample | None:
-    """Return the first of the failed deploys that fire the link.
-
-    `streaks` has the number of failures in a row at each of the deploys.
-    """
-    for index, streak in enumerate(streaks):
-        if streak.value == CONSECUTIVE_FAILURES:
-            return deploys[index - CONSECUTIVE_FAILURES + 1]
-    return None
 
 
 def _failures_by_step(deploys: Series) -> Counter[str]:

@@ -1,9 +1,8 @@
-"""Checks link 5: many members of Consul's gossip pool fail, leave or join.
+"""Checks link 5 of the cascade: many members of Consul's gossip pool fail, leave or join.
 
-A *link* is one step of the cascade. This one *fires* if too large a share of the pool changes
-within a sliding window (the *churn*), or is gone at the same time. Otherwise it is *quiet*. Members
-whose pods a fault replaces on purpose do not count. Others that left in good order count only
-within the window.
+The link *fires* if too large a share of the pool changes within a sliding window (the *churn*), or
+is lost at the same time. Otherwise it is *quiet*. Members whose pods a fault replaces on purpose do
+not count. Others that left in good order count as churn, but not as lost.
 """
 
 from collections import Counter
@@ -16,28 +15,29 @@ from lab.checkers.members import (
     FALSE_POSITIVES_ALLOWED,
     GONE_STATES,
     SAMPLE_TIME_TOLERANCE_S,
-    changes_with_causes,
     count_changed_members,
     gone_members,
     gone_share,
     lost_share,
+    member_changes,
     steady_pool_size,
     unplanned_member_changes,
 )
+from lab.checkers.periods import Period
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
-    first_crossing,
     has_enough_samples,
     latest_time_s,
     peak_after_steady,
     peak_value,
+    periods_above,
     present_values,
     recovery_time_s,
     samples_after_steady,
+    steady_peak,
     steady_range,
-    steady_values,
 )
 from lab.core.formatting import pluralize
 from lab.faults.effects import Effect
@@ -65,20 +65,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     # Either share must rise by this margin above its steady state. A recovery allows half of it.
     margin = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool_size)
-    lost = lost_share(history, times)
-    lost_threshold = max(steady_values(lost, times), default=0.0) + margin
-    crossings = [
-        first_crossing(later_churn, steady_churn.high + margin, CHURN_DURATION_S_MIN),
-        first_crossing(samples_after_steady(lost, times), lost_threshold, CHURN_DURATION_S_MIN),
-    ]
-    fired_at_s = min((crossing.at_s for crossing in crossings if crossing), default=None)
-
-    if fired_at_s is not None:
+    high_churn_s = periods_above(later_churn, steady_churn.high + margin, CHURN_DURATION_S_MIN)
+    if trouble_s := high_churn_s + _high_loss_periods_s(history, times, margin):
+        fired_at_s, _ = min(trouble_s)
         calm_churn = steady_churn.high + margin / 2
         recovered_at_s = _recovered_at_s(history, times, later_churn, calm_churn, fired_at_s)
-        evidence.update(_evidence_of_causes(history, times, fired_at_s))
-        exceeds_pool = evidence["members_gone"] > pool_size
-        evidence["includes_replacements"] = exceeds_pool or _was_newcomer_lost(history, times)
+        measurement.evidence.update(
+            _evidence_of_causes(history, times, fired_at_s),
+            includes_replacements=_were_replacements_lost(history, times, pool_size),
+        )
         return measurement.fired(_fired_reason(measurement), fired_at_s, recovered_at_s)
 
     if not has_enough_samples(later_churn):
@@ -105,6 +100,12 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
     return shares
 
 
+def _high_loss_periods_s(history: History, times: RunTimes, margin: float) -> list[Period]:
+    lost = lost_share(history, times)
+    threshold = steady_peak(lost, times) + margin
+    return periods_above(samples_after_steady(lost, times), threshold, CHURN_DURATION_S_MIN)
+
+
 def _recovered_at_s(
     history: History, times: RunTimes, churn: Series, calm_churn: float, fired_at_s: float
 ) -> float | None:
@@ -115,7 +116,7 @@ def _recovered_at_s(
     false_positives = history.samples("gossip_false_positives")
     later = samples_after_steady(false_positives, times)
     if present_values(later):
-        allowed = max(steady_values(false_positives, times), default=0.0) + FALSE_POSITIVES_ALLOWED
+        allowed = steady_peak(false_positives, times) + FALSE_POSITIVES_ALLOWED
         recoveries_s.append(recovery_time_s(later, allowed, fired_at_s))
     return latest_time_s(recoveries_s)
 
@@ -131,10 +132,11 @@ def _evidence_of_causes(history: History, times: RunTimes, fired_at_s: float) ->
 
     until_s = fired_at_s + SAMPLE_TIME_TOLERANCE_S
     departures_by_link: Counter[int] = Counter()
-    for event, pod_change in changes_with_causes(history):
+    for change in member_changes(history):
+        event = change.event
         if event["state"] not in GONE_STATES or not times.steady_end_s <= event.at_s <= until_s:
             continue
-        if pod_change and pod_change.cause == "eviction":
+        if change.pod_change and change.pod_change.cause == "eviction":
             departures_by_link[EVICTION_LINK] += 1
         elif event["state"] == "failed" and event.get("living", True):
             # The agent was running, but did not answer in time.
@@ -144,12 +146,16 @@ def _evidence_of_causes(history: History, times: RunTimes, fired_at_s: float) ->
     return evidence
 
 
-def _was_newcomer_lost(history: History, times: RunTimes) -> bool:
-    """Return whether a member that joined after the steady phase failed or left again."""
+def _were_replacements_lost(history: History, times: RunTimes, pool_size: int) -> bool:
+    """Return whether members that joined after the steady phase failed or left again."""
+    gone = gone_members(history, times)
+    if len(gone) > pool_size:
+        return True
+
     first_states: dict[str, str] = {}
     for event in times.judged_events(history, "member_change"):
         first_states.setdefault(event["member"], event["state"])
-    return any(first_states[member] not in GONE_STATES for member in gone_members(history, times))
+    return any(first_states[member] not in GONE_STATES for member in gone)
 
 
 def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict[str, Any]:
@@ -168,6 +174,7 @@ def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict
         "queue_intent_peak": peak_of("serf_queue_intent"),
         "health_score_peak": peak_of("memberlist_health_score"),
         **_count_gossip_errors(history, times),
+        # The literature calls false positives FP at any member, and FP- at a healthy one.
         "fp_any_peak": peak_of("gossip_fp"),
         "fp_minus_peak": peak_of("gossip_fp_minus"),
     }
@@ -176,9 +183,8 @@ def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict
 def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | None]:
     """Count the pool's errors after the steady phase, as one server sees them.
 
-    A *phantom* is the return of a member without a running process. A *false positive* is a running
-    member that is declared failed. The literature calls them FP at any member, and FP- at a healthy
-    one, which the server normally is. `waves` is the most returns of a single member.
+    A *phantom* is the return of a member without a running process, and a *false positive* is a
+    running member that is declared failed. `waves` is the most returns of a single member.
     """
     returns = [event for event in _rejoin_events(history) if times.is_judged(event.at_s)]
     returns_by_member = Counter(str(event["member"]) for event in returns)

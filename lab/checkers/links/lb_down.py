@@ -1,9 +1,7 @@
-"""Checks link 8: the load balancer fails its users.
+"""Checks link 8 of the cascade: the load balancer fails its users.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-
-The balancer gets its backends from Consul's catalog. Any of three conditions fires the link: its
-configuration is stale, it has lost too many backends, or too many requests through it fail.
+The balancer gets its backends from Consul's catalog. The link *fires* if the configuration is
+stale, if too many backends are lost, or if too many requests fail. Otherwise it is *quiet*.
 """
 
 from itertools import pairwise

@@ -1,10 +1,11 @@
-"""Checks link 10: the failure outlasts its cause, which makes it a metastable failure.
+"""Checks link 10 of the cascade: the failure outlasts its cause, which makes it metastable.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+The *trigger* is a fault or a synthetic burst of logs. The *cause* is gone once the trigger has
+ended and the backlog of logs has drained. From then on, the platform has `metastable_after_s` to
+recover. The link *fires* if it does not, and is *quiet* otherwise.
+
 This link has no probe. It is judged from the *platform links*, those from the loss of nodes (3) on.
-
-The *trigger* is a fault or a synthetic log burst. The *cause* is gone once the trigger has ended
-and the backlog of logs has drained. From then on, the platform has `metastable_after_s` to recover.
+A link whose evidence has `UNSEEN_AT_END` was not measured at the end, so it may have recovered.
 """
 
 import math
@@ -14,7 +15,8 @@ from operator import itemgetter
 from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
-from lab.checkers.links.log_flood import burst_end_s, drained_at_s, has_burst, total_backlog
+from lab.checkers.links.log_flood import burst_end_s, has_burst
+from lab.checkers.log_backlog import LogBacklog, total_backlog
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s, samples_between, timed_values
@@ -100,35 +102,38 @@ def _judge_after_cause(
             reason += "; to watch for a recovery, run it without --stop-early"
         return LINK.result("unknown", reason, evidence=evidence)
 
-    # A link is "still out" if it was out of its steady range at the deadline.
-    fired_later = []
-    still_out = []
-    for result in fired_platform_links(platform):
-        recovered_at_s = result.recovered_at_s or math.inf
-        if (result.fired_at_s or 0.0) > deadline_s:
-            fired_later.append(f"link {result.link}")
-        elif recovered_at_s > deadline_s and UNSEEN_AT_END not in result.evidence:
-            still_out.append(result)
-    evidence["still_out"] = [result.link for result in still_out]
-
     when = f"{allowed_s:.0f} s after {cause_end.clause}"
-    if still_out:
+    fired = fired_platform_links(platform)
+    failing = [result for result in fired if _was_failing_at(result, deadline_s)]
+    evidence["still_out"] = [result.link for result in failing]
+    if failing:
         evidence["explained_by"] = evidence["still_out"]
-        names = ", ".join(f"{result.link} ({result.title})" for result in still_out)
+        names = ", ".join(f"{result.link} ({result.title})" for result in failing)
         return LINK.result(
             "fired",
             f"{when}, these links had not recovered: {names}",
             fired_at_s=deadline_s,
-            peak=float(len(still_out)),
-            recovered_at_s=latest_time_s([result.recovered_at_s for result in still_out]),
+            peak=float(len(failing)),
+            recovered_at_s=latest_time_s([result.recovered_at_s for result in failing]),
             evidence=evidence,
         )
 
+    fired_later = [f"link {result.link}" for result in fired if _fired_after(result, deadline_s)]
     if fired_later:
         names = join_with_and(fired_later)
         reason = f"{when}, all links from 3 on were steady, but {names} fired later"
         return _quiet_unless_unseen(platform, evidence, reason)
     return _quiet_unless_unseen(platform, evidence)
+
+
+def _was_failing_at(fired: LinkResult, at_s: float) -> bool:
+    if _fired_after(fired, at_s) or UNSEEN_AT_END in fired.evidence:
+        return False
+    return not fired.recovered_at_s or fired.recovered_at_s > at_s
+
+
+def _fired_after(result: LinkResult, at_s: float) -> bool:
+    return result.fired_at_s is not None and result.fired_at_s > at_s
 
 
 def _quiet_unless_unseen(
@@ -171,24 +176,30 @@ def _trigger_end_s(history: History, times: RunTimes) -> float | None:
 
 def _find_cause_end(history: History, times: RunTimes, trigger_end_s: float) -> _CauseEnd | None:
     """Return the end of the cause, or None while the backlog is still draining."""
-    drained_s: float | None = trigger_end_s
-    if history.experiment.workload.logging:
-        drained_s = drained_at_s(history, times, trigger_end_s)
+    if not history.experiment.workload.logging:
+        return _CauseEnd(trigger_end_s, "the cause was gone")
+
+    backlog = LogBacklog.from_history(history, times)
+    drained_s = backlog.drained_at_s(trigger_end_s)
     if drained_s is not None:
         clause = "the flood had ended" if drained_s > trigger_end_s else "the cause was gone"
         return _CauseEnd(drained_s, clause)
 
     # The backlog never drained. If it has stalled, the flood ended at its lowest point.
-    sizes = timed_values(samples_between(total_backlog(history), trigger_end_s, times.end_s))
-    if not sizes:
+    sizes = timed_values(samples_between(backlog.samples, trigger_end_s, times.end_s))
+    if not _has_stalled(sizes):
         return None
-    last_s, last_size = sizes[-1]
-    earlier_sizes = [size for at_s, size in sizes if at_s <= last_s - STALLED_S]
-    if not earlier_sizes or last_size < earlier_sizes[-1]:
-        return None
-
     lowest_at_s, _ = min(sizes, key=itemgetter(1))
     return _CauseEnd(lowest_at_s, "the backlog of logs had stopped draining")
+
+
+def _has_stalled(sizes: Sequence[tuple[float, float]]) -> bool:
+    """Return whether the backlog ends no smaller than it was `STALLED_S` before."""
+    if not sizes:
+        return False
+    last_s, last_size = sizes[-1]
+    earlier_sizes = [size for at_s, size in sizes if at_s <= last_s - STALLED_S]
+    return bool(earlier_sizes) and last_size >= earlier_sizes[-1]
 
 
 def decided_at_s(history: History, times: RunTimes) -> float | None:

@@ -1,23 +1,22 @@
-"""Checks link 3: Kubernetes marks nodes as NotReady.
+"""Checks link 3 of the cascade: Kubernetes marks nodes as NotReady.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-
-A node is *lost* while its Ready condition is False or Unknown. One lost node fires the link at
-once, because Kubernetes has already waited for a grace period. A fault that takes a node away on
-purpose *excuses* that loss, from the fault's start until shortly after its heal.
+A node is *lost* while its Ready condition is False or Unknown. The link *fires* at the first loss,
+because Kubernetes has already waited for a grace period, and is *quiet* without one. A fault that
+takes a node away on purpose *excuses* that loss, from its start until shortly after its heal.
 """
 
-from bisect import bisect_right
+from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from operator import itemgetter
 from typing import Any
 
 from lab.checkers.links.link_numbers import NODE_LOSS_LINK, STARVATION_LINK
+from lab.checkers.periods import PeriodCounter
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
-from lab.history.history import History
+from lab.history.history import Event, History
 from lab.history.planned_losses import RETURN_S_MAX, find_planned_losses
 
 NAMED_NODES_MAX = 10
@@ -73,19 +72,20 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def ready_intervals(history: History, end_s: float) -> IntervalsByNode:
     """Return each node's states up to `end_s`. The nodes are sorted by name."""
-    changes_by_node: dict[str, list[tuple[float, str]]] = {}
+    changes_by_node: defaultdict[str, list[Event]] = defaultdict(list)
     for event in history.events_of("node"):
-        changes = changes_by_node.setdefault(event["node"], [])
-        is_new_state = not changes or changes[-1][1] != event["ready"]
+        changes = changes_by_node[event["node"]]
+        is_new_state = not changes or changes[-1]["ready"] != event["ready"]
         if is_new_state and event.at_s < end_s:
-            changes.append((event.at_s, event["ready"]))
+            changes.append(event)
 
+    # Each state lasts until the next change, and the last one until `end_s`.
     intervals = {}
     for node, changes in sorted(changes_by_node.items()):
-        ends_s = [at_s for at_s, _ in changes[1:]] + [end_s]
+        ends_s = [change.at_s for change in changes[1:]] + [end_s]
         intervals[node] = [
-            ReadyInterval(begin_s, until_s, ready)
-            for (begin_s, ready), until_s in zip(changes, ends_s, strict=True)
+            ReadyInterval(change.at_s, until_s, change["ready"])
+            for change, until_s in zip(changes, ends_s, strict=True)
         ]
     return intervals
 
@@ -122,13 +122,11 @@ def _all_intervals(intervals: IntervalsByNode) -> list[ReadyInterval]:
 
 
 def _most_nodes_lost_at_once(losses: IntervalsByNode) -> float:
-    lasting = [loss for loss in _all_intervals(losses) if loss.begin_s < loss.end_s]
-    begins_s = sorted(loss.begin_s for loss in lasting)
-    ends_s = sorted(loss.end_s for loss in lasting)
+    periods_s = [(loss.begin_s, loss.end_s) for loss in _all_intervals(losses)]
+    lost_nodes = PeriodCounter(periods_s)
 
-    # The count rises only when a loss begins. It is the losses begun minus the losses ended.
-    counts = [bisect_right(begins_s, at_s) - bisect_right(ends_s, at_s) for at_s in begins_s]
-    return float(max(counts, default=0))
+    # The count can only reach its peak when a loss begins.
+    return float(max((lost_nodes.count_at(begin_s) for begin_s, _ in periods_s), default=0))
 
 
 def _collect_evidence(

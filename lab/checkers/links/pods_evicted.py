@@ -1,10 +1,9 @@
-"""Checks link 4: Kubernetes evicts the pods of NotReady nodes, and starts new ones elsewhere.
+"""Checks link 4 of the cascade: Kubernetes evicts the pods of NotReady nodes, and replaces them.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
-
-A history shows evictions in two ways: as events of single pods, and in the counter
-`evictions_total`. Either may be missing, so the link uses both. The *original* pods are those that
-existed at the first eviction. Their replacements can be evicted too, and are counted apart.
+The link *fires* at the first eviction, and is *quiet* without one. A history shows evictions in two
+ways: as events of single pods, and in the counter `evictions_total`. Either may be missing, so the
+link uses both. The *original* pods are those that existed at the first eviction. Their replacements
+can be evicted too, and are counted apart.
 """
 
 from dataclasses import dataclass
@@ -14,9 +13,11 @@ from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
+    peak_after_steady,
     present_values,
     samples_after_steady,
     series_percentile,
+    steady_peak,
     steady_range,
     steady_samples,
     steady_values,
@@ -53,7 +54,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", "no pod events were recorded")
 
     evicted_at_s = eviction_times_s(history, times)
-    evictions = max(len(evicted_at_s), _counter_increase(history, times))
+    evictions = _count_evictions(history, times)
     originals = count_original_pods(history, times)
     evidence: dict[str, Any] = {
         "evicted": evictions,
@@ -107,8 +108,7 @@ def count_original_pods(history: History, times: RunTimes) -> OriginalPods:
         return OriginalPods(evicted, total=max(steady_count, len(originals)))
 
     # Without earlier events, an original pod cannot be told from a replacement.
-    evictions = max(len(evicted_at_s), _counter_increase(history, times))
-    return OriginalPods(min(steady_count, evictions), total=steady_count)
+    return OriginalPods(min(steady_count, _count_evictions(history, times)), total=steady_count)
 
 
 def _steady_pod_count(history: History, times: RunTimes) -> int:
@@ -117,12 +117,12 @@ def _steady_pod_count(history: History, times: RunTimes) -> int:
     return int(history.experiment.workload.pods if running is None else running)
 
 
-def _counter_increase(history: History, times: RunTimes) -> int:
+def _count_evictions(history: History, times: RunTimes) -> int:
+    """Return the number of evictions by the events or by the counter, whichever is higher."""
     counter = history.samples("evictions_total")
-    later_counts = present_values(samples_after_steady(counter, times))
-    if not later_counts:
-        return 0
-    return int(max(later_counts) - max(steady_values(counter, times), default=0))
+    final_count = peak_after_steady(counter, times)
+    increase = 0 if final_count is None else int(final_count - steady_peak(counter, times))
+    return max(len(eviction_times_s(history, times)), increase)
 
 
 def _fired_reason(evictions: int, originals: OriginalPods) -> str:
@@ -151,7 +151,7 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
 
 
 def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
-    """Return the `_fired_reason` without its clause about replacements."""
+    """Shorten "9 of 50 pods were evicted, and then 2 replacements" to its first clause."""
     return result.reason.partition(", and then")[0]
 
 

@@ -1,12 +1,13 @@
-"""Checks link 7: Vault is down.
+"""Checks link 7 of the cascade: Vault is down.
 
-A *link* is one step of the cascade. It *fires* if that step happened, and is *quiet* otherwise.
+One of Vault's instances is active, and the others stand by. The link *fires* if no instance is
+active, if an instance becomes sealed, or if several logins in a row fail. Otherwise it is *quiet*.
 
-One of Vault's instances is *active*, and the others stand by. Any of three conditions fires the
-link: no instance is active, an instance becomes sealed, or several logins in a row fail. In this
-module, the *silence* is the time since a health check last found an active instance.
+The *silence* is the time since a health check last found an active instance. A *streak* is the
+number of logins that have failed in a row.
 """
 
+from collections.abc import Iterator
 from functools import partial
 from http import HTTPStatus
 from itertools import pairwise
@@ -84,21 +85,25 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 def _seconds_without_active_instance(health_checks: Series) -> list[Sample]:
     """Return the silence at each check. It restarts after a gap, in which nothing is known."""
-    stretches: list[list[Sample]] = []
+    silence = []
+    for stretch in _split_at_gaps(health_checks):
+        silence += seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)
+    return silence
+
+
+def _split_at_gaps(health_checks: Series) -> Iterator[Series]:
+    stretch: list[Sample] = []
     for health in health_checks:
         if health.reason_code == ReasonCode.PROBE_FAILED:
             continue
 
         # A time-out delays its sample, so a longer pause before it is still no gap.
         gap_s_min = 2 * NO_ACTIVE_INSTANCE_S if health.value is None else NO_ACTIVE_INSTANCE_S
-        if not stretches or health.at_s - stretches[-1][-1].at_s >= gap_s_min:
-            stretches.append([])
-        stretches[-1].append(health)
-
-    silence = []
-    for stretch in stretches:
-        silence += seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)
-    return silence
+        if stretch and health.at_s - stretch[-1].at_s >= gap_s_min:
+            yield stretch
+            stretch = []
+        stretch.append(health)
+    yield stretch
 
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
@@ -148,18 +153,15 @@ def _later_login_streaks(history: History, times: RunTimes) -> list[Sample]:
 
 
 def _active_instance_lost_at_s(health_checks: Series, silence: Sample) -> float:
-    """Return when the active instance first failed a check.
-
-    If the silence passed its threshold before that, this earlier time counts.
-    """
+    """Return when the active instance first failed a check, or the silence passed its threshold."""
     lost_at_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
 
-    active = [health for health in health_checks if health.value == ACTIVE_STATUS]
-    active_before = [health for health in active if health.at_s < silence.at_s]
-    if not active_before:
+    earlier = [health for health in health_checks if health.at_s < silence.at_s]
+    active = [health for health in earlier if health.value == ACTIVE_STATUS]
+    if not active:
         return lost_at_s
 
-    last_active = active_before[-1]
+    last_active = active[-1]
     for health in health_checks:
         has_failed = health.target == last_active.target and health.value != ACTIVE_STATUS
         if has_failed and last_active.at_s < health.at_s <= silence.at_s:
@@ -168,6 +170,7 @@ def _active_instance_lost_at_s(health_checks: Series, silence: Sample) -> float:
 
 
 def _check_ended_at_s(health: Sample) -> float:
+    """Return the end of a check. Only one that outlasted a call of the probe has its own times."""
     if health.started_s is not None and health.ended_s is not None:
         return health.ended_s
     return health.at_s
@@ -178,9 +181,9 @@ def _first_failed_login_at_s(logins: Series, streak: Sample) -> float:
     earlier = [login for login in logins if login.at_s <= streak.at_s]
     failed = [login for login in earlier if login.value is None]
 
-    # One tick of the probe can collect more failures than the streak needs.
-    in_last_tick = sum(login.at_s == streak.at_s for login in failed)
-    streak_length = max(FAILED_LOGINS_MIN, in_last_tick)
+    # Several logins can have the same time, so the streak may already be longer than needed.
+    at_same_time = sum(login.at_s == streak.at_s for login in failed)
+    streak_length = max(FAILED_LOGINS_MIN, at_same_time)
     return min(turned_bad_at_s(login) for login in failed[-streak_length:])
 
 
@@ -206,21 +209,22 @@ def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
 
 
 def _failed_login_periods(history: History, times: RunTimes) -> list[Period]:
-    """Return the time from each login of a long streak of failures until the next login."""
-    streaks = _later_login_streaks(history, times)
-    moments_s = [streak.at_s for streak in streaks] + [times.end_s]
+    """Return the time from each login of a long enough streak until the next login."""
+    end_of_run = Sample(times.end_s, None)
 
-    periods = []
-    for index, streak in enumerate(streaks):
-        if (streak.value or 0) < FAILED_LOGINS_MIN:
+    periods_s = []
+    unconfirmed_s: list[Period] = []  # The periods of a streak that is still too short.
+    for streak, following in pairwise([*_later_login_streaks(history, times), end_of_run]):
+        if not streak.value:
+            unconfirmed_s = []
             continue
 
-        # Take the last `FAILED_LOGINS_MIN` logins up to this one, and the moment after them.
-        first = max(0, index + 1 - FAILED_LOGINS_MIN)
-        for begin_s, end_s in pairwise(moments_s[first : index + 2]):
-            if end_s - begin_s <= UNSEEN_S_MAX:  # Nothing is known about a longer gap.
-                periods.append((begin_s, end_s))
-    return periods
+        if following.at_s - streak.at_s <= UNSEEN_S_MAX:  # Nothing is known about a longer gap.
+            unconfirmed_s.append((streak.at_s, following.at_s))
+        if streak.value >= FAILED_LOGINS_MIN:
+            periods_s += unconfirmed_s
+            unconfirmed_s = []
+    return periods_s
 
 
 def _collect_evidence(history: History, times: RunTimes, last_check_s: float) -> dict[str, Any]:
@@ -238,7 +242,7 @@ def _collect_evidence(history: History, times: RunTimes, last_check_s: float) ->
         "logins_failed_after": sum(login.value is None for login in later_logins),
         "outage_s": float(round(sum(end_s - begin_s for begin_s, end_s in outages), 1)),
     }
-    if outages and outages[-1][1] >= last_check_s:
+    if any(end_s >= last_check_s for _, end_s in outages):
         evidence["down_at_end"] = True
     return evidence
 

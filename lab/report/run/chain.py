@@ -230,7 +230,7 @@ def _fault_shades(history: History, run_end_s: float) -> Iterator[_Shade]:
 
 
 def _action_shades(history: History, run_end_s: float) -> Iterator[_Shade]:
-    for action in action_results(history, {}):
+    for action in action_results(history):
         if action.started_at_s is not None:
             end_s = action.ended_at_s or max(run_end_s, action.started_at_s)
             yield _Shade(action.action, "action", action.started_at_s, end_s)

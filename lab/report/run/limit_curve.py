@@ -9,7 +9,7 @@ from dataclasses import replace
 from itertools import groupby
 
 from lab.checkers.limit_samples import limited_samples
-from lab.checkers.limits import LimitResult, checked_period_s, measure_limit
+from lab.checkers.limits import LimitResult, checked_period_s, judged_value
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value, present_values
 from lab.core.series_types import SeriesUnit
@@ -69,7 +69,7 @@ def _figure_per_window(limit: Limit, samples: Series, time: TimeAxis) -> list[Sa
     points = []
     for _, group in groupby(samples, lambda sample: time.percent_at(sample.at_s) // WINDOW_PERCENT):
         window = list(group)
-        figure = measure_limit(limit, window)[0] if present_values(window) else None
+        figure = judged_value(limit, window) if present_values(window) else None
         points.append(Sample(window[-1].at_s, figure))
     return points
 

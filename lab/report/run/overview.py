@@ -12,9 +12,9 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
+from lab.checkers.consul_latency import slowest_p99
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
 from lab.checkers.limits import LimitResult
-from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.links.deploys_failed import started_deploys
 from lab.checkers.links.link_numbers import (
     BALANCER_LINK,
@@ -25,11 +25,11 @@ from lab.checkers.links.link_numbers import (
     STARVATION_LINK,
     VAULT_LINK,
 )
-from lab.checkers.links.log_flood import total_backlog
 from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.links.table import LINKS
 from lab.checkers.links.vault_down import outage_periods_s
+from lab.checkers.log_backlog import total_backlog
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes

@@ -102,7 +102,7 @@ def buttons_context(history: History, origin_s: float) -> dict[str, Any] | None:
     if header is None or not header["experiment"].get("hold"):
         return None
 
-    started = [result for result in action_results(history, {}) if result.started_at_s is not None]
+    started = [result for result in action_results(history) if result.started_at_s is not None]
     newest_by_name = {result.action: result for result in started}
 
     rows = []

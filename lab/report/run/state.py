@@ -11,7 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from lab.checkers.consul_reads import found_no_agent
+from lab.checkers.consul_latency import WINDOW_READS_MIN, capped_p99
+from lab.checkers.consul_reads import READ_WINDOW_S, found_no_agent
 from lab.checkers.incident_clock import (
     FLOOD_START,
     KAFKA_RETURN,
@@ -21,7 +22,6 @@ from lab.checkers.incident_clock import (
     IncidentClock,
     name_first_fault,
 )
-from lab.checkers.links.consul_slow import READ_WINDOW_S, WINDOW_READS_MIN, capped_p99
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import settled_at_s
 from lab.checkers.series import Series, peak_value, present_values, samples_between

@@ -13,8 +13,9 @@ from dataclasses import dataclass
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.link_numbers import STARVATION_LINK
-from lab.checkers.links.log_flood import BACKLOG_BYTES_MIN, broker_heal_events
+from lab.checkers.links.log_flood import broker_heal_events
 from lab.checkers.links.table import LINKS
+from lab.checkers.log_backlog import BACKLOG_BYTES_MIN
 from lab.checkers.node_losses import find_node_losses
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes

@@ -13,7 +13,7 @@ from itertools import groupby
 from statistics import fmean, median
 from typing import Any, NamedTuple
 
-from lab.checkers.links.log_flood import total_backlog
+from lab.checkers.log_backlog import total_backlog
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values
 from lab.checkers.verdict import Verdict

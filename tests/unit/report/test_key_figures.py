@@ -6,8 +6,8 @@ import re
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
+from lab.checkers.consul_latency import slowest_p99
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links.consul_slow import slowest_p99
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, samples_after_steady
 from lab.cli.example_command import RECORDED_RUN_FOLDER

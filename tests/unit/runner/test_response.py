@@ -26,7 +26,7 @@ def test_each_action_proves_its_effect_and_any_process_can_undo_it(tmp_path, nam
     run, before = started(tmp_path, name)
     run.run_until(1)
     assert run.agent.state() != before
-    assert [result.status for result in action_results(run.history, {})] == ["effective"]
+    assert [result.status for result in action_results(run.history)] == ["effective"]
     if undoer == "node agent":
         run.agent.undo_all()
     else:
@@ -55,7 +55,7 @@ def test_a_step_whose_undo_the_agent_cannot_store_is_given_up_and_the_next_one_s
     assert (run.agent.state(), run.ledger.open_entries()) == (before, [])
     del run.agent.register_undo
     run.run_until(10)
-    assert [result.status for result in action_results(run.history, {})] == ["failed", "effective"]
+    assert [result.status for result in action_results(run.history)] == ["failed", "effective"]
 
 
 def test_cpu_is_added_to_the_cap_that_each_node_has_at_that_time(tmp_path):
@@ -113,12 +113,12 @@ def test_a_trigger_that_never_fires_is_told_apart_from_an_action_without_effect(
     run, _ = started(tmp_path, "pause-shippers, after_link: 4")
     run.agent.immune = True
     run.run_until(10)
-    assert "link 4, never fired" in inconclusive_reasons(action_results(run.history, {}))[0]
+    assert "link 4, never fired" in inconclusive_reasons(action_results(run.history))[0]
     run.judge.fired[4] = 10.0
     run.run_until(20)
     assert (
         "pause-shippers had no visible effect"
-        in inconclusive_reasons(action_results(run.history, {4: 10.0}))[0]
+        in inconclusive_reasons(action_results(run.history, {4}))[0]
     )
 
 
