@@ -10,6 +10,7 @@ import json
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
+from itertools import chain
 
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
@@ -273,6 +274,7 @@ class Testbed:
         return containers.pod_log_tail(self._kube, self.deployments[name], pod.name)
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
+        """Return the error for a shipper from which no line has arrived, with its likely cause."""
         # Choose the output with the best clue: a rejection, or else an unreadable record.
         arrivals = max(
             self.arrivals[name].by_output.values(),
@@ -283,19 +285,16 @@ class Testbed:
     def _usage_of(
         self, node: str, pods_by_shipper: Mapping[str, Sequence[ShipperPod]]
     ) -> dict[str, ContainerUsage]:
-        # The oldest pod comes last, so that its usage replaces that of a newer one below.
-        shipper_by_container = {}
-        for name, pods in pods_by_shipper.items():
-            for pod in reversed(pods):
-                if pod.has_started:
-                    shipper_by_container[pod.container_id] = name
+        pods = chain(*pods_by_shipper.values())
+        container_ids = [pod.container_id for pod in pods if pod.has_started]
+        readings = self._cluster.nodes.cgroup_usage(node, container_ids)
 
-        readings = self._cluster.nodes.cgroup_usage(node, list(shipper_by_container))
         usage = {}
-        for container_id, name in shipper_by_container.items():
-            if container_id in readings:
-                cpu_s, memory_bytes, _disk_bytes = readings[container_id]
-                usage[name] = ContainerUsage(container_id, cpu_s, memory_bytes)
+        for name, shipper_pods in pods_by_shipper.items():
+            running = [pod.container_id for pod in shipper_pods if pod.container_id in readings]
+            if running:
+                cpu_s, memory_bytes, _disk_bytes = readings[running[0]]
+                usage[name] = ContainerUsage(running[0], cpu_s, memory_bytes)
         return usage
 
     def _await_service_account(self) -> None:
@@ -338,6 +337,7 @@ class _PodList:
 
 def _curl_in_pod_script(pod: ShipperPod, url: str) -> str:
     """Return a script for the node that fetches a URL in the pod's network namespace."""
+    # The container's id is part of the cgroup of each of its processes.
     container_id = shlex.quote(pod.container_id)
     process_id = f"$(grep -ls {container_id} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)"
     curl = f"curl --silent --noproxy '*' --max-time {SCRAPE_TIMEOUT_S:g} {shlex.quote(url)}"

@@ -46,6 +46,7 @@ def read_scenario_file(path: str) -> Scenario:
     action = f"read the scenario {path}"
     fields = _read_fields(path, action)
 
+    # The file My_Outage.yaml gives the name my-outage.
     default_name = re.sub(r"[^a-z0-9]+", "-", Path(path).stem.lower()).strip("-")
     try:
         return _parse_scenario(fields, default_name)
@@ -145,6 +146,7 @@ def _parse_step(number: int, entry: object) -> Step:
 
 
 def _first_mistake(error: ValidationError, step_class: type[Step]) -> str:
+    """Return a text such as `field 'seconds': input should be greater than or equal to 1`."""
     mistake = error.errors()[0]
     if mistake["type"] == "extra_forbidden":
         problem = f"it has only {', '.join(step_class.model_fields)}"

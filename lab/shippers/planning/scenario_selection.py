@@ -100,7 +100,7 @@ def select_scenarios(request: ShipperRequest) -> ScenarioSelection:
 
 
 def _applies(scenario: Scenario, deployments: Sequence[Deployment]) -> bool:
-    return not all(scenario.why_not_applicable(deployment) for deployment in deployments)
+    return any(not scenario.why_not_applicable(deployment) for deployment in deployments)
 
 
 def _on_all_nodes(scenario: Scenario) -> Scenario:

@@ -92,9 +92,10 @@ class FixPlan:
 
     def has_cpu_limit(self) -> bool | None:
         """Return whether the shipper's container has a CPU limit, or None for a config file."""
-        container = read_config(self.draft, self.request.source).container
         if self.draft.kind == "config":
             return None
+
+        container = read_config(self.draft, self.request.source).container
 
         resources = container.spec.get("resources") or {}
         limits = resources.get("limits") or {}
@@ -104,7 +105,8 @@ class FixPlan:
         """Name the program version that the fixes need, unless the lab runs the user's version."""
         config = read_config(self.draft, self.request.source)
         image = self.request.source.image or config.image or self.original.images[0]
-        return version_note(config, fixes, self.original.stand_in_images.get(image, image))
+        tested_image = self.original.stand_in_images.get(image, image)
+        return version_note(config, fixes, tested_image)
 
     def patch(self, fixes: Sequence[Fix]) -> Patch:
         """Read the user's files again, and return the patch with these fixes.

@@ -135,6 +135,7 @@ class PlanScreen:
         return " ".join(["There is no patch to try.", *reasons])
 
     def _describe_old_image(self, fixes: Sequence[Fix]) -> str:
+        """Say which version of the shipper's program these fixes need."""
         versions = sorted({fix.version_min for fix in fixes if fix.version_min}, key=parse_version)
         needed = f"{versions[0]} or later"
         if len(versions) > 1:
@@ -176,6 +177,7 @@ def _names(fixes: Sequence[Fix]) -> str:
 
 
 def _title(fix: Fix, group: _Group) -> str:
+    """Return a fix's name with what it lacks, as in `keep-offsets (--allow root)`."""
     if group == _Group.NOT_ALLOWED:
         return f"{fix.name} (--allow {','.join(fix.choices)})"
     if group == _Group.TOO_OLD:

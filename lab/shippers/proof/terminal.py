@@ -25,12 +25,12 @@ from lab.shippers.scorecard.verdicts import (
 from lab.shippers.scorecard.wording import short_result
 
 # These limits are chosen so that the scorecard of the default scenarios fits, with a part of the
-# patch and the first notes.
+# patch and the first notes. Each minimum includes the blank line above its part.
 ANSWER_LINES_MAX = 5
 TABLE_LINES_MIN = 7
 PATCH_LINES_MIN = 5
 DIFF_LINES_MAX = 6
-NOTE_LINES_MIN = 4
+NOTE_LINES_MIN = 5
 
 PATH_LINES = 2
 """These lines stay free for the paths of the report and the summary, which are printed last."""
@@ -84,24 +84,28 @@ def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     """Return the answer, the failed scenarios, the start of the patch, notes and next commands."""
     answer = _answer_lines(comparison, columns)
     ending = _next_lines(comparison, columns)
-    room = screen.LINES - PATH_LINES - len(answer) - len(ending)
-
-    if comparison.has_patch:
-        notes = _wrapped(wording.patch_sentences(comparison), columns)
-    else:
-        notes = _wrapped(wording.obstacles(comparison), columns)
+    notes = _note_lines(comparison, columns)
 
     # The table, the patch and the notes share the room. Each leaves a minimum for the later ones.
-    kept_for_notes = 1 + min(len(notes), NOTE_LINES_MIN) if notes else 0
+    room = screen.LINES - PATH_LINES - len(answer) - len(ending)
+    kept_for_notes = min(len(notes), NOTE_LINES_MIN)
     kept_for_patch = PATCH_LINES_MIN if comparison.has_patch else 0
-    table_room = max(TABLE_LINES_MIN, room - kept_for_notes - kept_for_patch)
+
+    table_room = max(TABLE_LINES_MIN, room - kept_for_patch - kept_for_notes)
     table = _short_table(comparison.sides, table_room, columns)
-    patch = _patch_start(comparison, room - kept_for_notes - len(table), columns)
-    if notes:
-        notes_room = max(1, room - len(table) - len(patch) - 1)
-        notes = ["", *screen.first_lines(notes, notes_room)]
+    patch = _patch_start(comparison, room - len(table) - kept_for_notes, columns)
+    notes_room = max(2, room - len(table) - len(patch))  # Keep the blank line and one more.
+    notes = screen.first_lines(notes, notes_room)
 
     return [*answer, *table, *patch, *map(styled_line, notes), *ending]
+
+
+def _note_lines(comparison: Comparison, columns: int) -> list[str]:
+    if comparison.has_patch:
+        lines = _wrapped(wording.patch_sentences(comparison), columns)
+    else:
+        lines = _wrapped(wording.obstacles(comparison), columns)
+    return ["", *lines] if lines else []
 
 
 def _answer_lines(comparison: Comparison, columns: int) -> list[StyledLine]:

@@ -1,4 +1,5 @@
 """Runs a planned shipper test on the lab's cluster, and leaves a history.
 
-Read from the outside in: `on_kind`, `execute`, `rounds`, `scenario_run` and `scenario_count`.
+Read from the outside in: `on_kind`, `execute`, `rounds`, `scenario_run`, `shipper_tracker` and
+`scenario_count`.
 """

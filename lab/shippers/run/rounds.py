@@ -2,7 +2,7 @@
 
 A *round* runs one scenario on each node, at the same time. It prepares the nodes, takes the
 scenarios' steps, waits for late lines, and records the counts. In a *frozen* round, the shippers'
-destinations answer nobody until all steps are over.
+destinations answer nobody until all steps are over. The *control* is the scenario without a fault.
 """
 
 import contextlib
@@ -23,8 +23,9 @@ from lab.shippers.scenarios.search import Search
 from lab.shippers.scenarios.table import CONTROL
 
 FINAL_READ_TIMEOUT_S = 120.0
+"""The last read of a destination gets this long, if the short reads of the ticks keep failing."""
 TEST_S_MAX = 6 * 3600.0
-"""After this time, the watchdog removes the writers of a test that has not ended."""
+"""After this time, the lab's watchdog process removes the pods of a test that has not ended."""
 
 
 class Rounds:
