@@ -25,9 +25,9 @@ from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
-from lab.sim.fit.equations import Estimate, fit_costs
+from lab.sim.fit.equations import fit_costs
 from lab.sim.fit.observed import read_observations
-from lab.sim.fit.store import USER_CALIBRATION_FILE, FittedRun, SimulatorFit
+from lab.sim.fit.store import USER_CALIBRATION_FILE, Estimate, FittedRun, SimulatorFit
 
 SOLVE_TIMEOUT_S = 120.0
 """This time limit is several times the duration on two cores."""

@@ -27,7 +27,20 @@ from lab.report.template import render_template
 from lab.sim import study
 from lab.sim import validate as validation
 from lab.sim.fit.store import current_calibration
-from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Tally, ValidationRow
+from lab.sim.lifeguard import (
+    ANOMALY_GRID,
+    LIFEGUARD_VARIANTS,
+    Tally,
+    lifeguard_rows,
+    simulate_anomalies,
+)
+from lab.sim.validation_table import (
+    KNOWN_DEVIATIONS,
+    ValidationRow,
+    format_cells,
+    render_table,
+    unexplained_failures,
+)
 
 # These time limits are several times the duration on two cores.
 POOL_TIMEOUT_S = 1800.0
@@ -141,7 +154,7 @@ def validate(
     quick_seeds = QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS
     rows = _run_quick_comparisons(quick_seeds, console)
     if not quick:
-        rows += validation.lifeguard_rows(_simulate_lifeguard_grid(seeds, console))
+        rows += lifeguard_rows(_simulate_lifeguard_grid(seeds, console))
 
     _print_validation(rows, console)
     if quick:
@@ -151,7 +164,7 @@ def validate(
         console.line(f"page: {out}")
     console.next_steps(("lab run cascade --world sim", "simulate the cascade"))
 
-    if validation.unexplained_failures(rows):
+    if unexplained_failures(rows):
         raise typer.Exit(1)
 
 
@@ -170,7 +183,7 @@ def _simulate_lifeguard_grid(seeds: int, console: LabConsole) -> dict[str, list[
     cells = range(len(ANOMALY_GRID))
     chunks = [cells[start : start + GRID_CELLS_PER_JOB] for start in cells[::GRID_CELLS_PER_JOB]]
     jobs = {
-        (variant, seed, chunk): partial(validation.simulate_anomalies, variant, seed, chunk)
+        (variant, seed, chunk): partial(simulate_anomalies, variant, seed, chunk)
         for variant, seed, chunk in product(LIFEGUARD_VARIANTS, range(seeds), chunks)
     }
 
@@ -193,16 +206,16 @@ def _print_validation(rows: list[ValidationRow], console: LabConsole) -> None:
 
     notes = []
     for row in failed:
-        explanation = validation.KNOWN_DEVIATIONS.get(row.target, "NOT EXPLAINED")
+        explanation = KNOWN_DEVIATIONS.get(row.target, "NOT EXPLAINED")
         notes.append(f"{row.target}: {explanation}")
     if console.verbose:
-        console.line(validation.render_table(rows), *notes)
+        console.line(render_table(rows), *notes)
         return
 
     # The table is cut to one screen, so the failed rows come first.
     short_rows = [("target", "published", "simulated", "verdict")]
     for row in sorted(rows, key=lambda row: row.passes):
-        target, published, simulated, *_, verdict = validation.format_cells(row)
+        target, published, simulated, *_, verdict = format_cells(row)
         short_rows.append((target, published, simulated, verdict))
     table = screen.table(short_rows, "  ", console.columns)
 

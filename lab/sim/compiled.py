@@ -16,7 +16,7 @@ import stat
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from tempfile import TemporaryFile, mkdtemp
-from typing import Any, TypeVar, cast
+from typing import Any, NamedTuple, TypeVar, cast
 
 import numba
 from numba.core import types
@@ -61,6 +61,7 @@ def _create_dispatcher(function: Function, **options: bool) -> Function:
 
 
 def _widen_integers(argument_types: Sequence[Any]) -> tuple[Any, ...]:
+    """Replace each integer type, such as int32 or the literal 5, with int64."""
     plain_types = map(_unliteral, argument_types)
     return tuple(types.int64 if isinstance(kind, types.Integer) else kind for kind in plain_types)
 
@@ -74,24 +75,32 @@ class CacheLocator(UserProvidedCacheLocator):
         return Path(py_file).parent.name
 
 
-def _choose_cache_folder() -> tuple[Path, str | None]:
-    """Create the cache folder. Return it and None, or else a temporary one and the reason."""
+class _CacheChoice(NamedTuple):
+    """Holds the folder in use. If that is a temporary one, `problem` says why."""
+
+    folder: Path
+    problem: str | None = None
+
+
+def _choose_cache_folder() -> _CacheChoice:
+    """Create the cache folder, or a temporary one if the usual folder is unsafe or read-only."""
     inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
     if inherited and _create_and_check_folder(Path(inherited)) is None:
-        return Path(inherited), None
+        return _CacheChoice(Path(inherited))
 
     folder = _cache_folder_for_sources()
     problem = _create_and_check_folder(folder)
     if problem is None:
-        return folder, None
+        return _CacheChoice(folder)
 
     temporary = mkdtemp(prefix="cascade-lab-compiled-")
     os.environ[TEMPORARY_CACHE_VARIABLE] = temporary
     atexit.register(shutil.rmtree, temporary, ignore_errors=True)
-    return Path(temporary), problem
+    return _CacheChoice(Path(temporary), problem)
 
 
 def _cache_folder_for_sources() -> Path:
+    """Return a folder such as ~/.cache/cascade-lab/simulator/3f9a0c51d2e87b64."""
     package = Path(__file__).parent
     sources = [package / "compiled.py", package / "constants.py"]
     sources += sorted((package / "gossip").glob("*.py"))
@@ -121,6 +130,5 @@ def _create_and_check_folder(folder: Path) -> str | None:
 
 # Numba reads its settings when a function is decorated, so they are made on import.
 CACHE_FOLDER, CACHE_PROBLEM = _choose_cache_folder()
-"""If there is a problem, the folder is a temporary one, and is deleted when the process ends."""
 _numba_config.CACHE_DIR = str(CACHE_FOLDER)
 _numba_config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"

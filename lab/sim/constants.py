@@ -7,7 +7,7 @@ A member *probes* another with a ping. Without an ack, it asks *relays* to ping 
 *suspects* the target. In a *push/pull*, two members exchange their complete lists over TCP.
 """
 
-from dataclasses import dataclass, field
+from typing import NamedTuple
 
 UDP_BUFFER_BYTES = 1400
 """A packet is at most this large (memberlist config.go UDPBufferSize)."""
@@ -29,17 +29,17 @@ ACCUSATION_BYTES = 75
 PING_BYTES = 42
 ACK_BYTES = 130
 """An ack includes 110 bytes for serf's network coordinate."""
-INDIRECT_BYTES = 72
+INDIRECT_PING_BYTES = 72
 NACK_BYTES = 12
 
-INDIRECT_NODES_MAX = 4
+RELAYS_MAX = 4
 """The arrays have room for this many relays of a probe. The largest default is 3."""
 RELAY_DELAY_MS = 2
-"""A request to a relay and its nack take two extra hops. Because of them, a nack that is sent
-500 ms after the ping's time-out of 500 ms just misses a deadline of 1 s."""
+"""The request to a relay and the relay's "no answer" (*nack*) take a millisecond each. So a nack
+arrives 500 + 500 + 2 ms after the first ping, just too late for the probe's deadline of 1 s."""
 TIMEOUT_SCALE_MAX = 8
-"""A bad health score makes a probe up to this many times as long (memberlist config.go
-AwarenessMaxMultiplier)."""
+"""A member that finds itself slow gives its probes up to this many times as long (memberlist
+config.go AwarenessMaxMultiplier)."""
 
 SOCKET_BUFFER_BYTES = 2 * 212_992
 """The receive buffer is Linux's default maximum, which the kernel doubles for its accounting."""
@@ -48,7 +48,7 @@ PACKET_OVERHEAD_BYTES = 768
 MESSAGES_PER_MS = 50
 """An agent reads this many messages in a millisecond. No figure is published, so it is assumed."""
 PUSH_PULL_ENTRY_US = 20
-"""One entry of a push/pull, sent or received, is assumed to take as long as a message."""
+"""One entry of a push/pull is assumed to take as long as a message: 1 ms / 50."""
 PUSH_PULLS_MAX = 128
 """Since Consul 1.2.3 (2018-08-08), a member serves at most this many push/pulls at a time. Older
 versions have no limit (memberlist net.go maxPushPullRequests, PR #158)."""
@@ -56,44 +56,28 @@ NO_PUSH_PULL_LIMIT = 0
 """This is `push_pulls_max` in the older versions. Compiled code needs an integer, not None."""
 
 
-@dataclass(frozen=True, slots=True)
-class Timing:
+class Timing(NamedTuple):
     """Holds the timing of memberlist and serf.
 
     The defaults are those for a LAN, which Consul does not change (memberlist config.go:302-341).
-
-    Args:
-        probe_interval_ms: the time between a member's probes.
-        probe_timeout_ms: how long a probe waits for a direct ack before it asks relays.
-        relays: how many members are asked for an indirect ping.
-        suspicion_mult: a higher value gives slow members more time, and detects failures later.
-        suspicion_max_mult: the longest suspicion divided by the shortest.
-        retransmit_mult: a higher value spreads messages more reliably, and costs packets.
-        gossip_interval_ms, gossip_nodes: the time between rounds of gossip, and their packets.
-        gossip_to_dead_ms: for how long a dead member still gets gossip, and is not forgotten.
-        push_pull_ms: the time between push/pulls with up to 32 members. It grows with the pool.
-        tcp_timeout_ms: the time-out of a push/pull.
-        nack_ms: when a relay reports a missing ack (memberlist net.go handleIndirectPing).
-        reconnect_ms: how often serf may try a failed member (serf config.go ReconnectInterval).
     """
 
     probe_interval_ms: int = 1000
-    probe_timeout_ms: int = 500
+    probe_timeout_ms: int = 500  # A probe waits this long for a direct ack before it asks relays.
     relays: int = 3
-    suspicion_mult: int = 4
-    suspicion_max_mult: int = 6
-    retransmit_mult: int = 4
+    suspicion_mult: int = 4  # More gives slow members more time, and detects failures later.
+    suspicion_max_mult: int = 6  # The longest suspicion is this many times the shortest.
+    retransmit_mult: int = 4  # More spreads messages more reliably, and costs packets.
     gossip_interval_ms: int = 200
-    gossip_nodes: int = 3
-    gossip_to_dead_ms: int = 30_000
-    push_pull_ms: int = 30_000
+    gossip_nodes: int = 3  # This many members get a packet in each round of gossip.
+    gossip_to_dead_ms: int = 30_000  # A dead member gets gossip this long, and is not forgotten.
+    push_pull_ms: int = 30_000  # This interval holds for up to 32 members, and grows with the pool.
     tcp_timeout_ms: int = 10_000
-    nack_ms: int = 500
-    reconnect_ms: int = 30_000
+    nack_ms: int = 500  # A relay reports a missing ack after this time (net.go handleIndirectPing).
+    reconnect_ms: int = 30_000  # Serf may try a failed member this often (ReconnectInterval).
 
 
-@dataclass(frozen=True, slots=True)
-class Lifeguard:
+class Lifeguard(NamedTuple):
     """Switches the parts of Lifeguard (arXiv 1707.00788), which keep slow members from doing harm.
 
     With all of them off, memberlist behaves like SWIM, the protocol on which it is based.
@@ -113,10 +97,9 @@ class Lifeguard:
 LIFEGUARD_OFF = Lifeguard(probe=False, suspicion=False, buddy=False)
 
 
-@dataclass(frozen=True, slots=True)
-class Rules:
-    """Holds all settings of a gossip pool."""
+class Rules(NamedTuple):
+    """Holds all settings of a gossip pool. Numba can read named tuples, but no dataclasses."""
 
-    timing: Timing = field(default_factory=Timing)
-    lifeguard: Lifeguard = field(default_factory=Lifeguard)
+    timing: Timing = Timing()
+    lifeguard: Lifeguard = Lifeguard()
     push_pulls_max: int = PUSH_PULLS_MAX

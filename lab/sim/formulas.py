@@ -10,13 +10,16 @@ from lab.sim.constants import COMPOUND_HEADER_BYTES, COMPOUND_MESSAGE_BYTES, UDP
 
 PUSH_PULL_SCALE_THRESHOLD = 32
 """In a pool with more members than this, *push/pulls* (exchanges of whole lists) become rarer."""
+ITERATIONS_MAX = 10_000
+ITERATION_PRECISION = 1e-12
 
 
 def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
     """Return the shortest time for which a member is suspected before it is declared dead.
 
     Source: memberlist util.go:70 suspicionTimeout. The comment in its config.go says log(N+1), but
-    the code has log10(N), at least 1, cut to thousandths.
+    the code has log10(N), at least 1, cut to thousandths. With the LAN's defaults, that is 4 s for
+    10 members, and 12 s for 1,000.
 
     Args:
         members: the length of the accuser's list, with the dead that it still remembers.
@@ -30,7 +33,8 @@ def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
 def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
     """Return how long a member is suspected, given how many others have confirmed the suspicion.
 
-    The time falls from `max_ms` without confirmations to `min_ms` with `wanted` of them.
+    The time falls from `max_ms` without confirmations to `min_ms` with `wanted` of them. From
+    30 s to 2 s with 3 wanted, the steps are 30, 16, 7.8 and 2 s.
 
     Source: memberlist suspicion.go:89 remainingSuspicionTime, and newSuspicion.
     """
@@ -42,12 +46,18 @@ def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: 
 
 
 def retransmit_limit(members: int, mult: int) -> int:
-    """Return how often each member sends one message (memberlist util.go:78 retransmitLimit)."""
+    """Return how often each member sends one message: 12 times for 100 members and a `mult` of 4.
+
+    Source: memberlist util.go:78 retransmitLimit.
+    """
     return mult * math.ceil(math.log10(members + 1))
 
 
 def push_pull_interval_ms(members: int, interval_ms: int) -> int:
-    """Return the time between a member's push/pulls (memberlist util.go:95 pushPullScale)."""
+    """Return the time between a member's push/pulls: 30 s for 32 members, 60 for 64, 90 for 128.
+
+    Source: memberlist util.go:95 pushPullScale.
+    """
     if members <= PUSH_PULL_SCALE_THRESHOLD:
         return interval_ms
     doublings = math.ceil(math.log2(members) - math.log2(PUSH_PULL_SCALE_THRESHOLD))
@@ -65,7 +75,8 @@ def updates_per_s_max(
     """Return a pool's *capacity*: how many distinct updates per second it can spread in full.
 
     Every member must send every update `retransmit_limit` times. So the capacity depends on the
-    size of the pool only through that logarithm.
+    size of the pool only through that logarithm. With 128 members that send 15 packets of 6
+    messages a second, it is 15 x 6 / 12 = 7.5.
     """
     return packets_per_s * messages_per_packet(message_bytes) / retransmit_limit(members, mult)
 
@@ -75,15 +86,15 @@ def rumour_coverage(transmissions: float) -> float:
 
     Each member that hears the update sends it T = `transmissions` times. That is a branching
     process, whose final size is the positive root of z = 1 - exp(-T z), found here by iteration.
-    In an overloaded pool, T itself depends on z; see `coverage_at_load`.
+    T = 2 reaches 80 %. In an overloaded pool, T itself depends on z; see `coverage_at_load`.
     """
     if transmissions <= 1:
         return 0.0
 
     share = 1.0
-    for _ in range(10_000):
+    for _ in range(ITERATIONS_MAX):
         next_share = 1 - math.exp(-transmissions * share)
-        if abs(next_share - share) < 1e-12:
+        if abs(next_share - share) < ITERATION_PRECISION:
             break
         share = next_share
     return share

@@ -13,18 +13,21 @@ a seventh of the members, and moving pods do not change it, so only the waits fo
 """
 
 import math
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.chain.agents import SERVER_COUNT, draw_cpu_stalls
+from lab.sim.chain.agents import draw_cpu_stalls
+from lab.sim.chain.observer import SERVER_COUNT
 from lab.sim.chain.parameters import Costs
 from lab.sim.constants import NO_PUSH_PULL_LIMIT, PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script, state
 from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.thinned import create_pool, is_exact, thinning_factor
+from lab.sim.gossip.views import STATE_BITS
 
 CHURN_BEGIN_S = 30
 CHURN_S = 180
@@ -39,6 +42,7 @@ STARVED_AGENT_SHARE = 0.3
 UNMANAGED_AGENT_SHARE = 0.1
 """This share of the evicted agents is assumed to keep running. The incident's is not known."""
 PODS_PER_NODE = 7
+POOL_AGENTS_MIN = 10
 PHANTOM_SHARE_MAX = 0.01
 """The pool has forgotten its dead when phantoms stay below this share of the listed members."""
 GOSSIP_KEY = 1
@@ -65,25 +69,17 @@ CAVEATS = (
 
 @dataclass(frozen=True, slots=True)
 class PoolVariant:
-    """Describes one way to run the pool.
-
-    Args:
-        name: is shown in the table.
-        push_pulls_max: how many exchanges of member lists an agent serves at a time.
-        encrypted: whether the managed agents get a key after the churn.
-        per_node: whether all pods of a node share one agent.
-        pools: the number of pools that share the agents evenly. One of them is simulated.
-    """
+    """Describes one way to run the pool."""
 
     name: str
-    push_pulls_max: int = PUSH_PULLS_MAX
-    encrypted: bool = False
-    per_node: bool = False
-    pools: int = 1
+    push_pulls_max: int = PUSH_PULLS_MAX  # An agent serves this many list exchanges at a time.
+    encrypted: bool = False  # The managed agents get a key after the churn.
+    per_node: bool = False  # All pods of a node share one agent.
+    pools: int = 1  # The agents are divided among this many pools, of which one is simulated.
 
     def agents_per_pool(self, pods: int) -> int:
         agents = pods / PODS_PER_NODE if self.per_node else pods
-        return max(10, math.ceil(agents / self.pools))
+        return max(POOL_AGENTS_MIN, math.ceil(agents / self.pools))
 
 
 POOL_VARIANTS = (
@@ -177,12 +173,13 @@ def _take_snapshot(pool: GossipPool) -> _Snapshot:
 
 
 def _phantom_share(pool: GossipPool) -> float:
-    """Return the share of phantoms among all the names that running members list as alive."""
+    """Return the share of phantoms among all the entries that running members list as alive."""
     members = pool.arrays.members
     running = np.flatnonzero(pool.running_mask)
     ended = np.flatnonzero(members["ended_ms"] != state.NONE)
 
-    states = pool.arrays.views[np.ix_(running, ended)] & state.STATE_BITS
+    # This has a row for each running member, with its opinion of each ended one.
+    states = pool.arrays.views[np.ix_(running, ended)] & STATE_BITS
     phantoms = np.count_nonzero((states == state.ALIVE) | (states == state.SUSPECT))
     return phantoms / max(1, int(members["serf_alive"][running].sum()))
 
@@ -206,31 +203,38 @@ def _build_churn_script(
     replacements = 0 if variant.per_node else round(agents * REPLACED_SHARE_PER_MIN * CHURN_S / 60)
     moments_ms = np.sort(rng.uniform(1000 * CHURN_BEGIN_S, 1000 * CHURN_END_S, replacements))
 
+    # The pool numbers its members: first the servers, then the agents, then the newcomers.
     actions = []
-    managed_agents = list(range(SERVER_COUNT, members))
+    agent_of_pod = list(range(SERVER_COUNT, members))
     for number, at_ms in enumerate(moments_ms.astype(int).tolist()):
-        pod = int(rng.integers(len(managed_agents)))
-        if rng.random() >= UNMANAGED_AGENT_SHARE:
-            actions.append(ScriptAction(at_ms, script.KILL, managed_agents[pod]))
-        managed_agents[pod] = members + number
+        pod = int(rng.integers(agents))
+        keeps_running = rng.random() < UNMANAGED_AGENT_SHARE
+        if not keeps_running:
+            actions.append(ScriptAction(at_ms, script.KILL, agent_of_pod[pod]))
+
+        agent_of_pod[pod] = members + number
         server_to_join = number % SERVER_COUNT
-        actions.append(ScriptAction(at_ms, script.START, managed_agents[pod], server_to_join))
+        actions.append(ScriptAction(at_ms, script.START, agent_of_pod[pod], server_to_join))
 
     if variant.encrypted:
-        # All get the key at once, and from then on accept only encrypted messages.
-        for member in (*range(SERVER_COUNT), *managed_agents):
-            actions.append(ScriptAction(1000 * ENCRYPT_AT_S, script.SET_KEY, member, GOSSIP_KEY))
-            actions.append(
-                ScriptAction(1000 * ENCRYPT_AT_S, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY)
-            )
+        actions += _encryption_actions([*range(SERVER_COUNT), *agent_of_pod])
 
-    size = PoolSize(members, names=members + replacements)
-    return size, np.concatenate([script_rows(actions), *_draw_stalls(size.names, rng, costs)])
+    size = PoolSize(members, members_max=members + replacements)
+    stalls = _draw_stalls(size.members_max, rng, costs)
+    return size, np.concatenate([script_rows(actions), *stalls])
 
 
-def _draw_stalls(names: int, rng: np.random.Generator, costs: Costs) -> list[NDArray[np.int64]]:
+def _encryption_actions(members: list[int]) -> Iterator[ScriptAction]:
+    """Give these members the key at once. From then on they accept only encrypted messages."""
+    at_ms = 1000 * ENCRYPT_AT_S
+    for member in members:
+        yield ScriptAction(at_ms, script.SET_KEY, member, GOSSIP_KEY)
+        yield ScriptAction(at_ms, script.ACCEPT_KEYS, member, 1 << GOSSIP_KEY)
+
+
+def _draw_stalls(members: int, rng: np.random.Generator, costs: Costs) -> list[NDArray[np.int64]]:
     """Return script rows that block the agents on full nodes again and again during the churn."""
-    is_starved = rng.random(names - SERVER_COUNT) < STARVED_AGENT_SHARE
+    is_starved = rng.random(members - SERVER_COUNT) < STARVED_AGENT_SHARE
     agents = SERVER_COUNT + np.flatnonzero(is_starved)
     next_stall_ms = np.full(len(agents), 1000 * CHURN_BEGIN_S)
 

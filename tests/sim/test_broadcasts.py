@@ -38,7 +38,7 @@ class Queue:
         arrays = self.pool.arrays
         arrays.packet_rows[0] = 1
         fill(self.pool.handle, 0, 0, room)
-        return [int(subject) for subject in arrays.packets[0, 1 : arrays.packet_rows[0], 1]]
+        return [int(subject) for subject in arrays.packets[0, 1 : arrays.packet_rows[0]]["subject"]]
 
 
 def test_queue_sends_least_sent_first_then_larger_then_newer() -> None:
@@ -67,7 +67,7 @@ def test_a_newer_message_about_the_same_name_replaces_the_older_and_is_sent_as_o
     queue.add(1, SUSPECT)
     queue.add(1, DEAD)
     assert [queue.packet() for _ in range(12)] == [[1]] * 8 + [[]] * 4
-    assert queue.pool.arrays.packets[0, 1, 0] == DEAD
+    assert queue.pool.arrays.packets[0, 1]["kind"] == DEAD
 
 
 def test_queue_stays_sorted_under_random_operations() -> None:
@@ -78,7 +78,7 @@ def test_queue_stays_sorted_under_random_operations() -> None:
             queue.add(subject, int(chance.choice([ALIVE, SUSPECT, DEAD])))
         queue.packet(int(chance.integers(100, ROOM)))
         total = 0
-        for first, last, _ in arrays.queue_ends[0].reshape(-1, 3):
+        for first, last, _ in arrays.queue_lists[0].ravel():
             numbers, place, before = [], first, -1
             while place >= 0:
                 assert arrays.broadcasts[place]["previous"] == before

@@ -16,7 +16,7 @@ from lab.sim.chain.kubelet import KubeletLoop
 from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import RunPlan, arrivals_in_second
-from lab.sim.chain.platform import Platform, PlatformLoad
+from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
 from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import builtin_calibration_path, load_calibration
@@ -126,7 +126,7 @@ def test_a_call_that_takes_too_long_is_made_again_from_the_start() -> None:
 
 def starved(seconds: int, pods: int = 10) -> Platform:
     """Return a platform one of whose nodes has no working kubelet."""
-    platform = Platform(pods, 5, 1.5, COSTS, np.random.default_rng(1), 0)
+    platform = Platform(ClusterSetup(pods, 5, 1.5, 0), COSTS, np.random.default_rng(1))
     for at_s in range(seconds):
         platform.nodes.lease.wait_s[0] = platform.nodes.status.wait_s[0] = 10.0
         platform.simulate_second(float(at_s), PlatformLoad())
@@ -136,9 +136,9 @@ def starved(seconds: int, pods: int = 10) -> Platform:
 def test_a_silent_node_is_lost_after_the_grace_and_its_pods_move_after_the_toleration() -> None:
     assert starved(12).nodes.ready[0]
     assert not starved(16).nodes.ready[0]
-    assert starved(22).evictions == 0
+    assert starved(22).controllers.evictions == 0
     moved = starved(40)
-    assert moved.evictions == 2
+    assert moved.controllers.evictions == 2
     assert moved.pods.count_in_state(EVICTED) == 2
     assert starved(90).pods.count_in_state(RUNNING) == 10
 
@@ -183,7 +183,7 @@ def with_fault(fault: dict[str, object]) -> RunPlan:
 
 def test_each_fault_acts_when_the_experiment_says() -> None:
     paused = with_fault({"fault": "pause-broker"})
-    begin = paused.outage
+    begin = paused.outage_begin_s
     assert [paused.is_broker_up(begin + at_s) for at_s in (-1, 0, 39, 40)] == [
         True,
         False,

@@ -11,7 +11,7 @@ from lab.experiments.load import load_experiment
 from lab.history.history import History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit import by_simulation, equations, store
+from lab.sim.fit import renewals, run_sums, store
 from lab.sim.fit.equations import fit_costs
 from lab.sim.fit.observed import read_observations
 
@@ -91,7 +91,7 @@ def test_measure_sums_pending_pods_and_lost_nodes() -> None:
     outcome = simulate(
         load_experiment("log-burst"), store.load_calibration(store.PER_POD_CALIBRATION).costs()
     )
-    waited_s, _, _, since_s, lost_s, losses, _, member_s = by_simulation.sum_run_measures(
+    waited_s, _, _, since_s, lost_s, losses, _, member_s = run_sums.sum_run_measures(
         History(outcome.events)
     )
     assert 0 < waited_s < since_s
@@ -106,6 +106,6 @@ def test_quantiles_of_retried_calls_match_random_samples() -> None:
         while (call_s := 2.5 * chance.lognormal(0, 1.0)) > 4.0:
             waited_s += 4.0
         took_s.append(waited_s + call_s)
-    assert equations.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(
-        np.quantile(took_s, equations.RENEWAL_QUANTILES), rel=0.05
+    assert renewals.call_time_quantiles(2.5, 1.0, 4.0) == pytest.approx(
+        np.quantile(took_s, renewals.RENEWAL_QUANTILES), rel=0.05
     )

@@ -8,7 +8,8 @@ import pytest
 from lab.sim.constants import LIFEGUARD_OFF, PUSH_PULLS_MAX, Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction
-from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, STATE_BITS, SUSPECT
+from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, LEFT, SUSPECT
+from lab.sim.gossip.views import STATE_BITS
 
 pytestmark = pytest.mark.slow
 
@@ -180,8 +181,10 @@ def check_arrays(pool: GossipPool) -> None:
             arrays.members[count][running]
             == (arrays.pairs["serf_state"][running] == kind).sum(axis=1)
         ).all()
-    assert (arrays.members["queue_length"] == (arrays.pairs["message_ref"] > 0).sum(axis=1)).all()
-    assert ((arrays.pairs["suspicion_ref"] > 0)[running] == (states[running] == SUSPECT)).all()
+    assert (
+        arrays.members["queue_length"] == (arrays.pairs["broadcast_index"] > 0).sum(axis=1)
+    ).all()
+    assert ((arrays.pairs["suspicion_index"] > 0)[running] == (states[running] == SUSPECT)).all()
     for member in np.flatnonzero(running):
         assert sorted(arrays.member_lists[member, : arrays.members["list_length"][member]]) == list(
             np.flatnonzero(states[member] != ABSENT)

@@ -4,10 +4,11 @@ import numpy as np
 import pytest
 
 from lab.sim.chain.balancer import BalancerModel
-from lab.sim.chain.consul import RECONCILE_QUEUE_SIZE, ConsulServers
+from lab.sim.chain.catalog import RECONCILE_QUEUE_SIZE, Catalog
+from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.deploys import Deploys
+from lab.sim.chain.lifecycle import PodStep
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.platform import ClusterChange
 from lab.sim.chain.queries import SharedQueries
 from lab.sim.chain.vault import ACTIVE_CODE, LOCK_DELAY_S, SEALED_CODE, STANDBY_CODE, VaultModel
 from lab.sim.chain.workloads import NOT_SERVING, SERVING
@@ -19,7 +20,10 @@ ANSWERS_PER_S = 0.1 / EXACT.watch_answer_s
 
 def servers(costs: Costs = EXACT, watches: int = 0) -> ConsulServers:
     return ConsulServers(
-        PODS, PODS, costs, np.random.default_rng(1), SharedQueries(watches, 1, ANSWERS_PER_S)
+        Catalog(PODS, PODS),
+        costs,
+        np.random.default_rng(1),
+        SharedQueries(watches, 1, ANSWERS_PER_S),
     )
 
 
@@ -30,9 +34,9 @@ def failing(count: int) -> list[tuple[int, str]]:
 def test_the_leaders_loop_does_one_change_a_commit() -> None:
     found = servers(Costs(write_ms=100.0))
     found.simulate_second(1, failing(300), [], 0.0)
-    assert PODS - int(found.catalog_alive.sum()) == 10
+    assert PODS - int(found.catalog.is_alive.sum()) == 10
     found.simulate_second(2, [], [], 0.0)
-    assert PODS - int(found.catalog_alive.sum()) == 20
+    assert PODS - int(found.catalog.is_alive.sum()) == 20
 
 
 def test_a_full_pass_finds_what_was_dropped() -> None:
@@ -40,10 +44,10 @@ def test_a_full_pass_finds_what_was_dropped() -> None:
     found.simulate_second(1, failing(300), [], 0.0)
     for at_s in range(2, 60):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.catalog_alive.sum()) == RECONCILE_QUEUE_SIZE
+    assert PODS - int(found.catalog.is_alive.sum()) == RECONCILE_QUEUE_SIZE
     for at_s in range(60, 64):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.catalog_alive.sum()) == 300
+    assert PODS - int(found.catalog.is_alive.sum()) == 300
 
 
 def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -> None:
@@ -57,27 +61,27 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
 
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
     found = servers()
-    found.passing_from_s[7] = np.inf
-    found.simulate_second(1, [], [ClusterChange("pod", "a", "running", 7)], 0.0)
-    assert not found.passing_instances(1)[7]
-    assert found.passing_instances(11)[7]
-    found.simulate_second(12, [], [ClusterChange("pod", "a", "stopping", 7)], 0.0)
-    assert not found.passing_instances(30)[7]
+    found.catalog.passing_from_s[7] = np.inf
+    found.simulate_second(1, [], [PodStep("a", "running", 7)], 0.0)
+    assert not found.catalog.passing_instances(1)[7]
+    assert found.catalog.passing_instances(11)[7]
+    found.simulate_second(12, [], [PodStep("a", "stopping", 7)], 0.0)
+    assert not found.catalog.passing_instances(30)[7]
 
 
 def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones_do_not() -> None:
     found = ConsulServers(
-        1, PODS, EXACT, np.random.default_rng(1), SharedQueries(0, 1, ANSWERS_PER_S)
+        Catalog(1, PODS), EXACT, np.random.default_rng(1), SharedQueries(0, 1, ANSWERS_PER_S)
     )
     new = range(1, PODS)
     found.simulate_second(
         1,
         [(1, "failed"), *((pod, "alive") for pod in new[1:])],
-        [ClusterChange("pod", "a", "running", pod) for pod in new],
+        [PodStep("a", "running", pod) for pod in new],
         0.0,
     )
-    assert found.catalog_alive.sum() < RECONCILE_QUEUE_SIZE
-    assert np.flatnonzero(~found.passing_instances(11)).tolist() == [1]
+    assert found.catalog.is_alive.sum() < RECONCILE_QUEUE_SIZE
+    assert np.flatnonzero(~found.catalog.passing_instances(11)).tolist() == [1]
 
 
 def test_a_change_wakes_all_blocking_queries_and_delays_other_requests() -> None:
@@ -123,7 +127,7 @@ def test_at_rest_the_first_instance_leads_and_renews_its_session() -> None:
     found, of = vault(), servers()
     run(found, of, range(100))
     assert found.health_codes(100, of) == [ACTIVE_CODE, STANDBY_CODE]
-    assert found.renewed_s >= 90
+    assert found.renewed_at_s >= 90
     assert found.draw_login_ms(100, of) == pytest.approx(
         EXACT.login_ms + 10 * EXACT.write_ms, rel=0.05
     )
@@ -161,19 +165,19 @@ def test_a_storage_error_in_a_take_over_makes_vault_seal_itself() -> None:
 
 
 def balancer(of: ConsulServers) -> BalancerModel:
-    return BalancerModel(of.passing_instances(0).copy())
+    return BalancerModel(of.catalog.passing_instances(0).copy())
 
 
 def test_a_change_is_loaded_after_a_second_of_quiet_and_at_the_latest_after_three() -> None:
     of = servers()
     found = balancer(of)
     found.simulate_second(0, of)
-    of.catalog_critical[0] = True
+    of.catalog.is_critical[0] = True
     for at_s in (1, 2):
         found.simulate_second(at_s, of)
     assert (found.renders, found.differences, int(found.backends.sum())) == (2, 0, PODS - 1)
     for at_s in (3, 4, 5, 6):  # something changes every second
-        of.catalog_critical[at_s] = True
+        of.catalog.is_critical[at_s] = True
         found.simulate_second(at_s, of)
     assert found.renders == 3
 
@@ -182,7 +186,7 @@ def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> 
     of = servers()
     found = balancer(of)
     found.simulate_second(1, of)
-    of.catalog_critical[:500] = True
+    of.catalog.is_critical[:500] = True
     of.leaderless_until_s = 1000.0
     for at_s in range(2, 30):
         found.simulate_second(at_s, of)
@@ -206,7 +210,7 @@ def test_a_deploy_takes_its_login_a_write_and_the_quiescence_and_fails_where_nob
         None,
         "failed at token: no answer, or too late",
     )
-    assert found.failed["token"] == 1
+    assert found.failures_by_step["token"] == 1
 
 
 def test_deploys_fail_at_the_serve_step_if_the_template_cannot_reach_consul() -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from lab.sim import validate
-from lab.sim.measurements import BlockingPattern
-from lab.sim.validate import ANOMALY_GRID, LIFEGUARD_VARIANTS, Tally
+from lab.sim import lifeguard, validate
+from lab.sim.lifeguard import ANOMALY_GRID, LIFEGUARD_VARIANTS, BlockingPattern, Tally
+from lab.sim.validation_table import unexplained_failures
 
 pytestmark = pytest.mark.slow
 
@@ -17,7 +17,7 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
         for name in LIFEGUARD_VARIANTS
     }
     cells["Lifeguard"] = [Tally(false_positives=1, packets=100)] * 2
-    found = {each.target: each.simulated for each in validate.lifeguard_rows(cells)}
+    found = {each.target: each.simulated for each in lifeguard.lifeguard_rows(cells)}
     assert found["false positives, Lifeguard / SWIM"] == (0.1, 0.05)
     assert found["messages, Lifeguard / SWIM"] == (1.0, 1.0)
 
@@ -25,17 +25,17 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
 def test_tallies_are_deterministic_additive_and_lower_with_lifeguard() -> None:
     begin = ANOMALY_GRID.index(BlockingPattern(16_384, 64, 8))
     first, again, guarded = (
-        validate.simulate_anomalies(name, 1, range(begin, begin + 2))
+        lifeguard.simulate_anomalies(name, 1, range(begin, begin + 2))
         for name in ("SWIM", "SWIM", "Lifeguard")
     )
     assert first == again
     assert first["false_positives"] > guarded["false_positives"]
     assert first == sum(
-        (validate.simulate_anomalies("SWIM", 1, range(at, at + 1)) for at in (begin, begin + 1)),
+        (lifeguard.simulate_anomalies("SWIM", 1, range(at, at + 1)) for at in (begin, begin + 1)),
         Tally(),
     )
 
 
 def test_the_messages_and_the_timers_of_whole_pools_lie_within_their_tolerance() -> None:
     rows = [*validate.swim_rows(SEEDS), *validate.timer_rows(SEEDS)]
-    assert validate.unexplained_failures(rows) == []
+    assert unexplained_failures(rows) == []

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.report.template import render_template
-from lab.sim.validate import KNOWN_DEVIATIONS, ValidationRow, format_cells
+from lab.sim.validation_table import KNOWN_DEVIATIONS, ValidationRow, format_cells
 
 PLOT_RANGE_FACTOR = 4.0
 """A plot reaches this factor below and above the published value. Rows pass within a factor 2."""

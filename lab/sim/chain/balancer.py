@@ -4,11 +4,14 @@ A change of the catalog wakes consul-template. It waits until nothing has change
 longer than 3 s, and then renders the balancer's configuration from the current catalog. While
 Consul has no leader or answers too late, the old configuration stays in use.
 
+For example, a single change at second 10 is rendered at second 11. If there is a change in every
+second from 10 on, the first render is at second 13.
+
 Sources: manifests/core/balancer-config.yaml (the wait); consul-template's configuration
 (block_query_wait of 60 s, retries without jitter).
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 import numpy as np
 from numpy.typing import NDArray
@@ -22,39 +25,45 @@ QUERY_TIMEOUT_MS = 5_000.0
 
 
 @dataclass(slots=True)
+class _TemplateWait:
+    """Delays a render until the changes pause. `began_s` is None while no change waits."""
+
+    began_s: float | None = None
+    last_change_s: float = 0.0
+
+    def note_change(self, at_s: int) -> None:
+        self.last_change_s = at_s
+        if self.began_s is None:
+            self.began_s = at_s
+
+    def is_over(self, at_s: int) -> bool:
+        if self.began_s is None:
+            return False
+        is_quiet = at_s - self.last_change_s >= TEMPLATE_WAIT_S_MIN
+        return is_quiet or at_s - self.began_s >= TEMPLATE_WAIT_S_MAX
+
+
+@dataclass(slots=True)
 class BalancerModel:
-    """Holds the state of the balancer and of its template.
+    """Holds the state of the balancer and of its template."""
 
-    Args:
-        backends: whether each pod, by its number, is in the loaded configuration.
-        in_sync_at_s: when the backends last matched the catalog.
-        answered_at_s: when the template last got an answer from Consul.
-        renders: the number of configurations so far.
-        differences: the number of backends that only the balancer or only the catalog has.
-    """
-
-    backends: NDArray[np.bool_]
-    in_sync_at_s: float = 0.0
-    answered_at_s: float = 0.0
+    backends: NDArray[np.bool_]  # This says for each pod number whether the balancer uses the pod.
+    in_sync_at_s: float = 0.0  # The backends last matched the catalog at this time.
+    answered_at_s: float = 0.0  # The template last got an answer from Consul at this time.
     renders: int = 1
-    differences: int = 0
+    differences: int = 0  # This many pods are only in the balancer, or only in the catalog.
     _last_answer: NDArray[np.bool_] | None = None
-    _waiting_since_s: float | None = None  # This is None while no change waits to be rendered.
-    _last_change_s: float = 0.0
+    _wait: _TemplateWait = field(default_factory=_TemplateWait)
 
     def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
         """Let the template query Consul, and render a new configuration if its wait is over."""
-        passing = servers.passing_instances(at_s)
+        passing = servers.catalog.passing_instances(at_s)
         self.backends = _pad_for_new_pods(self.backends, len(passing))
 
         read_ms = servers.draw_read_ms(at_s)
         is_answered = read_ms is not None and read_ms <= QUERY_TIMEOUT_MS
         if is_answered:
             self._receive_answer(at_s, passing)
-            if self._is_wait_over(at_s):
-                self.backends = passing.copy()
-                self.renders += 1
-                self._waiting_since_s = None
 
         self.differences = int((passing != self.backends).sum())
         if is_answered and self.differences == 0:
@@ -65,23 +74,17 @@ class BalancerModel:
         return int((self.backends & is_answering).sum())
 
     def _receive_answer(self, at_s: int, passing: NDArray[np.bool_]) -> None:
-        """Start or prolong the template's wait, if the answer differs from the last one."""
-        last_answer = self._last_answer
+        if self._last_answer is not None:
+            last_answer = _pad_for_new_pods(self._last_answer, len(passing))
+            if not np.array_equal(passing, last_answer):
+                self._wait.note_change(at_s)
         self._last_answer = passing
         self.answered_at_s = at_s
-        if last_answer is None:
-            return
 
-        if not np.array_equal(passing, _pad_for_new_pods(last_answer, len(passing))):
-            self._last_change_s = at_s
-            if self._waiting_since_s is None:
-                self._waiting_since_s = at_s
-
-    def _is_wait_over(self, at_s: int) -> bool:
-        if self._waiting_since_s is None:
-            return False
-        is_quiet = at_s - self._last_change_s >= TEMPLATE_WAIT_S_MIN
-        return is_quiet or at_s - self._waiting_since_s >= TEMPLATE_WAIT_S_MAX
+        if self._wait.is_over(at_s):
+            self.backends = passing.copy()
+            self.renders += 1
+            self._wait = _TemplateWait()
 
 
 def _pad_for_new_pods(mask: NDArray[np.bool_], pods: int) -> NDArray[np.bool_]:

@@ -3,10 +3,12 @@
 A deploy logs in at Vault, registers the canary in Consul's catalog, and polls the balancer until
 the canary answers. That takes as long as consul-template waits before it updates the balancer, plus
 the time since it last reached Consul. A deploy fails if a step finds no leader or is too slow.
+On an idle platform it takes about 3 s, of which 2 s on average are consul-template's wait.
 
 Sources: lab/probes/deploys.py (steps and times), manifests/core/balancer-config.yaml.
 """
 
+from collections import Counter
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -38,7 +40,7 @@ class Deploys:
     """Runs one deploy after the other, and counts the failures by step."""
 
     rng: np.random.Generator
-    failed: dict[str, int] = field(default_factory=lambda: dict.fromkeys(DEPLOY_STEPS, 0))
+    failures_by_step: Counter[str] = field(default_factory=Counter)
 
     def simulate_deploy(
         self, at_s: int, vault: VaultModel, servers: ConsulServers, balancer: BalancerModel
@@ -62,5 +64,5 @@ class Deploys:
         return DeployResult(took_ms)
 
     def _fail_at(self, step: str) -> DeployResult:
-        self.failed[step] += 1
+        self.failures_by_step[step] += 1
         return DeployResult(None, f"failed at {step}: no answer, or too late")

@@ -4,10 +4,12 @@ A *thinned* pool simulates one member of every k. The *observer* is the Consul s
 list is reported. When it marks a simulated member wrongly, or learns that it joined or left, the
 same happens to k - 1 others on average. These are drawn at random, among the agents with the same
 process state and the same status in its list. If there are too few, the rest follow later.
+For example, with k = 10, a running agent that is marked as failed takes nine others with it.
 
 Corrections work differently: other members are corrected until their share of wrong statuses is no
 larger than among the simulated ones. Shares are compared instead of numbers, because processes may
-start and end between a mistake and its correction.
+start and end between a mistake and its correction. If 1 % of the simulated running agents are still
+listed as failed, then 45 of 4,500 other running agents may be, and any more are listed as alive.
 """
 
 import math
@@ -39,19 +41,12 @@ CORRECTIONS = (Transition(PROCESS_RUNNING, DEAD, ALIVE), Transition(PROCESS_GONE
 
 @dataclass(slots=True)
 class StatusExtrapolator:
-    """Repeats the changes of simulated members on members that are not simulated.
+    """Repeats the changes of simulated members on members that are not simulated."""
 
-    Args:
-        scale: k, the number of members that each simulated one represents.
-        is_unsimulated: for each member, whether the pool leaves it out.
-        rng: chooses the members.
-        pending: how many members are still to make each transition.
-    """
-
-    scale: int
+    scale: int  # This is k, the number of members that each simulated one represents.
     is_unsimulated: NDArray[np.bool_]
     rng: np.random.Generator
-    pending: Counter[Transition] = field(default_factory=Counter)
+    pending: Counter[Transition] = field(default_factory=Counter)  # These are still to be drawn.
 
     def record_status_change(self, process_state: int, old_status: int, new_status: int) -> None:
         """Record that the observer has changed the status of a simulated member."""
@@ -70,23 +65,24 @@ class StatusExtrapolator:
         is_unsimulated = self.is_unsimulated[: len(statuses)]
 
         for transition, count in sorted(self.pending.items()):
-            is_alike = process_states == transition.process_state
-            is_candidate = is_unsimulated & is_alike & (statuses == transition.old_status)
+            is_in_state = process_states == transition.process_state
+            is_candidate = is_unsimulated & is_in_state & (statuses == transition.old_status)
             members = self._draw_members(is_candidate, count)
             self.pending[transition] -= len(members)
             for member in members:
                 yield member, transition.new_status
-        self.pending = +self.pending  # This drops the counts of 0.
+            if self.pending[transition] == 0:
+                del self.pending[transition]
 
         for correction in CORRECTIONS:
-            is_alike = process_states == correction.process_state
-            is_wrong = is_alike & (statuses == correction.old_status)
-            for member in self._draw_members_to_correct(is_alike, is_wrong, is_unsimulated):
+            is_in_state = process_states == correction.process_state
+            is_wrong = is_in_state & (statuses == correction.old_status)
+            for member in self._draw_members_to_correct(is_in_state, is_wrong, is_unsimulated):
                 yield member, correction.new_status
 
     def _draw_members_to_correct(
         self,
-        is_alike: NDArray[np.bool_],
+        is_in_state: NDArray[np.bool_],
         is_wrong: NDArray[np.bool_],
         is_unsimulated: NDArray[np.bool_],
     ) -> list[int]:
@@ -96,8 +92,9 @@ class StatusExtrapolator:
             return []
 
         is_simulated = ~is_unsimulated
-        wrong_share = _count(is_wrong & is_simulated) / max(1, _count(is_alike & is_simulated))
-        allowed = math.ceil(wrong_share * _count(is_alike & is_unsimulated))
+        simulated_count = _count(is_in_state & is_simulated)
+        wrong_share = _count(is_wrong & is_simulated) / max(1, simulated_count)
+        allowed = math.ceil(wrong_share * _count(is_in_state & is_unsimulated))
         return self._draw_members(is_candidate, _count(is_candidate) - allowed)
 
     def _draw_members(self, is_candidate: NDArray[np.bool_], count: int) -> list[int]:

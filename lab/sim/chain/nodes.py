@@ -9,7 +9,10 @@ A node may use no more CPU than its *cap*. Three kinds of consumers compete for 
 
 After an outage of Kafka, the loggers are greedy until they have shipped their backlog. Meanwhile
 the system gets only the small share that its cgroup weight guarantees, and the kubelet slows down
-(kubelet.py). If it does not renew its lease in time, the node becomes NotReady (platform.py).
+(kubelet.py). If it does not renew its lease in time, the node becomes NotReady.
+
+For example, take a cap of 1 core, of which the system is guaranteed 0.02 and the apps need 0.2. Two
+loggers with a backlog get 0.39 each, and a kubelet that needs 0.04 gets half of that.
 """
 
 from typing import NamedTuple
@@ -34,45 +37,35 @@ class KubeletReports(NamedTuple):
 
 
 class AppNodes:
-    """Holds the state of all nodes, in arrays of the shape (N,), with one entry per node.
-
-    Attributes:
-        names: the names in the lab's kind cluster, whose first worker runs no apps.
-        cap_cores: the cap, which is the same for all nodes.
-        ready: whether the node controller considers the node Ready.
-        lease: the loop that renews the lease.
-        status: the loop that posts the status. Only a status makes a lost node Ready again.
-        renewed_at_s: when the lease was last renewed.
-        lost_at_s: when the node last became NotReady.
-        kubelet_share, runtime_share, app_share: the part of its demand that each got last second.
-        overloaded_s: for how long the node has needed more CPU than its cap.
-        load: the node's CPU use in the last second, divided by the cap.
-    """
+    """Holds the state of all nodes, in arrays of the shape (N,), with one entry per node."""
 
     def __init__(
         self, count: int, cap_cores: float, timers: Timers, rng: np.random.Generator
     ) -> None:
         """Start with all nodes Ready, and each kubelet at a random point of its loops."""
+        # The names are those in the lab's kind cluster, whose first worker runs no apps.
         self.names = [f"cascade-lab-worker{number}" for number in range(2, 2 + count)]
         self.cap_cores = cap_cores
         self.ready = np.ones(count, bool)
+        self.lost_at_s = np.zeros(count)  # The node last became NotReady at this time.
 
+        # One loop renews the lease. The other posts the status, which makes a lost node Ready.
         lease_wait_s = rng.uniform(0, timers.lease_renew_s, count)
         status_wait_s = rng.uniform(0, timers.status_s, count)
         self.lease = KubeletLoop(timers.lease_renew_s, timers.lease_timeout_s, lease_wait_s)
         self.status = KubeletLoop(timers.status_s, timers.status_timeout_s, status_wait_s)
         self.renewed_at_s = lease_wait_s - timers.lease_renew_s
-        self.lost_at_s = np.zeros(count)
 
+        # Each share is the part of its demand that the consumer got in the last second.
         self.kubelet_share: Floats = np.ones(count)
         self.runtime_share: Floats = np.ones(count)
         self.app_share: Floats = np.ones(count)
+        self.load: Floats = np.zeros(count)  # This is the CPU use divided by the cap.
         self.overloaded_s: NDArray[np.int64] = np.zeros(count, np.int64)
-        self.load: Floats = np.zeros(count)
 
     @property
     def is_full(self) -> NDArray[np.bool_]:
-        """Return for each node whether it has been overloaded for `FULL_AFTER_S`."""
+        """Return for each node whether it has needed more CPU than its cap for `FULL_AFTER_S`."""
         return self.overloaded_s >= FULL_AFTER_S
 
     def share_cpu(
@@ -95,11 +88,12 @@ class AppNodes:
         count = len(self.names)
 
         # The system may use what the containers leave, or else the share of its weight.
-        left_over = self.cap_cores - app_demand - sum_per_node(greedy_nodes, greedy_demand, count)
-        system_limit = np.maximum(costs.system_share * self.cap_cores, left_over)
+        greedy_demand_by_node = sum_per_node(greedy_nodes, greedy_demand, count)
+        left_over_cores = self.cap_cores - app_demand - greedy_demand_by_node
+        system_limit = np.maximum(costs.system_share * self.cap_cores, left_over_cores)
         system_demand = costs.system_cores + runtime_demand
         system_cores = np.minimum(system_demand, system_limit)
-        self.overloaded_s = np.where(left_over < system_demand, self.overloaded_s + 1, 0)
+        self.overloaded_s = np.where(left_over_cores < system_demand, self.overloaded_s + 1, 0)
 
         # The apps come next, and the greedy containers divide the rest.
         app_cores = np.minimum(app_demand, self.cap_cores - system_cores)
@@ -117,17 +111,20 @@ class AppNodes:
         return greedy_cores
 
     def run_kubelets(
-        self, at_s: float, costs: Costs, rng: np.random.Generator, frozen: int
+        self, at_s: float, costs: Costs, rng: np.random.Generator, frozen_count: int
     ) -> KubeletReports:
-        """Simulate one second of the kubelets. The first `frozen` of them report nothing."""
+        """Simulate one second of the kubelets. The first `frozen_count` of them report nothing."""
         share = self.kubelet_share
         renewed = self.lease.simulate_second(share, costs.lease_call_s, costs.call_spread, rng)
         posted = self.status.simulate_second(share, costs.status_call_s, costs.call_spread, rng)
 
-        reports = KubeletReports(renewed[renewed >= frozen], posted[posted >= frozen])
+        reports = KubeletReports(renewed[renewed >= frozen_count], posted[posted >= frozen_count])
         self.renewed_at_s[reports.renewed_lease] = at_s
         return reports
 
     def throttled_ratios(self, costs: Costs) -> Floats:
-        """Return each node's share of throttled scheduler periods, by an empirical formula."""
+        """Return the share of scheduler periods in which each node was throttled.
+
+        The formula is empirical. With a `throttle_power` of 2.5, a load of 0.5 gives 0.18.
+        """
         return np.asarray(self.load**costs.throttle_power)

@@ -7,7 +7,7 @@ A run has four phases: *steady* without faults, the broker's *outage*, the *floo
 and *recovery*. During the flood, a synthetic *log burst* can make the pods write extra lines.
 """
 
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
@@ -25,6 +25,8 @@ STEADY_START_S = 1
 """The history opens a second before the steady phase."""
 LINES_PER_BURST_REQUEST = 200
 """One request of the synthetic log burst writes this many lines (loadtests/shared.py)."""
+
+FaultT = TypeVar("FaultT", bound=Fault)
 
 
 class Phase(NamedTuple):
@@ -46,19 +48,8 @@ class PlannedFault(NamedTuple):
 class RunPlan:
     """Holds the timeline and the size of a simulated run.
 
-    If the experiment sets `agents`, that is the number of pods. Nodes and traffic then grow in
-    proportion, so that each node has the same load as in the lab.
-
-    Attributes:
-        steady, outage, flood, recovery: the whole second at which each phase begins.
-        end: the second at which the run ends.
-        pods: the number of pods at the start, each with one agent.
-        scale: `pods` divided by the experiment's `workload.pods`.
-        nodes: the number of app nodes.
-        requests_per_s: users' requests for pages, over all pods.
-        burst_requests_per_s: the requests of the synthetic log burst, over all pods.
-        time_lapse: if set, the pods write the logs of a long outage during a short one. Its times
-            count from `outage`.
+    An experiment can be simulated at a larger size than it runs on containers. If it has 10 pods
+    and sets `agents` to 100, the plan has 100 pods, 50 nodes and ten times the traffic.
 
     Raises:
         Refused: the simulator has no model of a fault.
@@ -68,43 +59,47 @@ class RunPlan:
         for fault in experiment.faults:
             _refuse_unless_modelled(fault)
 
-        self.steady = STEADY_START_S
-        self.outage = self.steady + round(experiment.steady_s)
-        self.flood = self.outage + round(experiment.outage_s)
-        self.recovery = self.flood + round(experiment.flood_s)
-        self.end = self.recovery + round(experiment.recovery_s)
+        self.steady_begin_s = STEADY_START_S
+        self.outage_begin_s = self.steady_begin_s + round(experiment.steady_s)
+        self.flood_begin_s = self.outage_begin_s + round(experiment.outage_s)
+        self.recovery_begin_s = self.flood_begin_s + round(experiment.flood_s)
+        self.end_s = self.recovery_begin_s + round(experiment.recovery_s)
 
         workload = experiment.workload
         self.pods = experiment.agents or workload.pods
-        self.scale = self.pods / workload.pods
+        self.scale = self.pods / workload.pods  # The run is this many times as large.
         self.nodes = max(1, round(APP_NODE_COUNT * self.scale))
         self.requests_per_s = self.scale * workload.requests_per_s
         burst_lines_per_s = self.scale * workload.flood_lines_per_s
         self.burst_requests_per_s = burst_lines_per_s / LINES_PER_BURST_REQUEST
 
+        # With a *time-lapse*, the pods write the logs of a long outage during a short one.
         self.time_lapse = experiment.time_lapse
+
+        begin_s = self.outage_begin_s
         self.faults = [
-            PlannedFault(fault, self.outage + fault.inject_at_s, self.outage + fault.heal_at_s)
+            PlannedFault(fault, begin_s + fault.inject_at_s, begin_s + fault.heal_at_s)
             for fault in experiment.faults
         ]
 
     def phases(self) -> list[Phase]:
         """Return the run's phases. An empty one is left out, unless it is the recovery."""
         before_recovery = [
-            Phase("steady", self.steady, self.outage),
-            Phase("outage", self.outage, self.flood),
-            Phase("flood", self.flood, self.recovery),
+            Phase("steady", self.steady_begin_s, self.outage_begin_s),
+            Phase("outage", self.outage_begin_s, self.flood_begin_s),
+            Phase("flood", self.flood_begin_s, self.recovery_begin_s),
         ]
         phases = [phase for phase in before_recovery if phase.end_s > phase.begin_s]
-        return [*phases, Phase("recovery", self.recovery, self.end)]
+        return [*phases, Phase("recovery", self.recovery_begin_s, self.end_s)]
 
     def is_flooding(self, at_s: int) -> bool:
         """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
-        return self.burst_requests_per_s > 0 and self.flood <= at_s < self.recovery
+        is_flood_phase = self.flood_begin_s <= at_s < self.recovery_begin_s
+        return is_flood_phase and self.burst_requests_per_s > 0
 
     def page_requests(self, at_s: int) -> int:
         """Return how many pages users request in this second. They start with the steady phase."""
-        if at_s < self.steady:
+        if at_s < self.steady_begin_s:
             return 0
         return arrivals_in_second(self.requests_per_s, at_s)
 
@@ -120,56 +115,60 @@ class RunPlan:
         if lapse is None:
             return 0.0
 
-        # The lines are written at an even rate, and the writing may cover only part of the second.
-        since_s = at_s - self.outage
-        writing_s = max(0.0, min(since_s + 1, lapse.rest_at_s) - max(since_s, lapse.begin_s))
-        return writing_s * self.scale * lapse.extra_lines / (lapse.rest_at_s - lapse.begin_s)
+        # The time-lapse counts from the outage's start, and may cover only a part of this second.
+        since_s = at_s - self.outage_begin_s
+        from_s = max(since_s, lapse.begin_s)
+        until_s = min(since_s + 1, lapse.rest_at_s)
+        writing_s = max(0.0, until_s - from_s)
+
+        total_writing_s = lapse.rest_at_s - lapse.begin_s
+        return writing_s * self.scale * lapse.extra_lines / total_writing_s
 
     def is_broker_up(self, at_s: float) -> bool:
-        """Return whether the broker answers."""
-        for fault, inject_s, _ in self._active_faults(at_s):
-            if isinstance(fault, PauseBroker | PartitionBroker):
+        """Return whether Kafka's broker answers."""
+        pauses = self._active(PauseBroker, at_s)
+        partitions = self._active(PartitionBroker, at_s)
+        if pauses or partitions:
+            return False
+
+        for flap, since_s in self._active(FlapBroker, at_s):
+            in_cycle_s = since_s % (flap.away_s + flap.back_s)
+            if in_cycle_s < flap.away_s:
                 return False
-            if isinstance(fault, FlapBroker):
-                in_cycle_s = (at_s - inject_s) % (fault.away_s + fault.back_s)
-                if in_cycle_s < fault.away_s:
-                    return False
         return True
 
     def stress_workers_by_node(self, at_s: float) -> list[int]:
         """Return the number of busy processes that faults run on each node."""
         workers = [0] * self.nodes
-        for stress in self._active_stresses(at_s):
+        for stress, _ in self._active(StressNode, at_s):
             for node in range(min(stress.nodes, self.nodes)):
                 workers[node] += stress.workers
         return workers
 
     def frozen_kubelets(self, at_s: float) -> int:
         """Return the number of nodes, counted from the first, whose kubelet is frozen."""
-        counts = [stress.nodes for stress in self._active_stresses(at_s) if stress.freeze_kubelet]
-        return max(counts, default=0)
+        stresses = [stress for stress, _ in self._active(StressNode, at_s)]
+        return max((stress.nodes for stress in stresses if stress.freeze_kubelet), default=0)
 
     def pods_wanted(self, at_s: float) -> int:
         """Return the Deployment's replicas. Churn lowers them in the first half of each period."""
-        for fault, inject_s, _ in self._active_faults(at_s):
-            if isinstance(fault, ChurnPods):
-                half_periods = (at_s - inject_s) // fault.half_period_s
-                if half_periods % 2 == 0:
-                    return round(self.pods * fault.pods_low / fault.pods_high)
+        for churn, since_s in self._active(ChurnPods, at_s):
+            half_periods = since_s // churn.half_period_s
+            if half_periods % 2 == 0:
+                return round(self.pods * churn.pods_low / churn.pods_high)
         return self.pods
 
     def rolling_update(self, at_s: float) -> RollingUpdate | None:
         """Return the rolling update that is active at that time, if any."""
-        for fault, _, _ in self._active_faults(at_s):
-            if isinstance(fault, RollingUpdate):
-                return fault
-        return None
+        return next((update for update, _ in self._active(RollingUpdate, at_s)), None)
 
-    def _active_faults(self, at_s: float) -> list[PlannedFault]:
-        return [planned for planned in self.faults if planned.inject_s <= at_s < planned.heal_s]
-
-    def _active_stresses(self, at_s: float) -> list[StressNode]:
-        return [fault for fault, _, _ in self._active_faults(at_s) if isinstance(fault, StressNode)]
+    def _active(self, kind: type[FaultT], at_s: float) -> list[tuple[FaultT, float]]:
+        """Return the active faults of this kind, each with the seconds since its injection."""
+        active = []
+        for fault, inject_s, heal_s in self.faults:
+            if isinstance(fault, kind) and inject_s <= at_s < heal_s:
+                active.append((fault, at_s - inject_s))
+        return active
 
 
 def arrivals_in_second(rate_per_s: float, at_s: int) -> int:
@@ -180,14 +179,15 @@ def arrivals_in_second(rate_per_s: float, at_s: int) -> int:
 def _refuse_unless_modelled(fault: Fault) -> None:
     if isinstance(fault, PauseBroker | FlapBroker | ChurnPods | RollingUpdate | StressNode):
         return
+    if isinstance(fault, PartitionBroker) and fault.loss_ratio == 1:
+        return
 
-    cause = "the simulator has no model of it"
     if isinstance(fault, PartitionBroker):
-        if fault.loss_ratio == 1:
-            return
         cause = (
             "the simulator can drop all packets to the broker (loss_ratio 1), "
             "but not a share of them"
         )
+    else:
+        cause = "the simulator has no model of it"
     advice = "run it on containers: lab run EXPERIMENT"
     raise Refused(f"simulate the fault {fault.fault}", cause, advice)

@@ -1,4 +1,6 @@
-"""Holds the workload's pods as rows of arrays. platform.py moves them through these states:
+"""Holds the simulated cluster's pods as rows of arrays, so that 41,000 can be updated at once.
+
+A pod goes through these states (lifecycle.py):
 
 * PENDING: the pod waits for a node.
 * CREATING: the runtime creates its containers.
@@ -14,6 +16,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 FREE_ROW, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
+APP_STATES = (RUNNING, EVICTED, STOPPING)
+"""In these states a pod's app runs, so it answers requests and writes log lines."""
+RUNTIME_STATES = (CREATING, STOPPING, REMOVING)
+"""In these states a pod waits for work of its node's container runtime."""
+
 NO_NODE = -1
 GROWTH_ROWS_MIN = 64
 """The arrays grow by at least this many rows when all are used."""
@@ -22,24 +29,15 @@ PodRows = NDArray[np.int64]
 
 
 class Pods:
-    """Holds arrays of equal length, in which each pod has the same index, its *row*.
-
-    Attributes:
-        number: the pod's place in the order of creation. Unlike a row, it is never reused.
-        state: the pod's state. Change it only through `set_state`, which clears a cache.
-        node: the index of the pod's node, or NO_NODE.
-        runtime_work_s: the core seconds that the runtime still needs for the pod's current step.
-        start_work_s: the core seconds that the pod itself still needs until it is ready.
-        backlog: the log lines that are written but not shipped.
-    """
+    """Holds arrays of equal length, in which each pod has the same index, its *row*."""
 
     def __init__(self) -> None:
-        self.number = np.zeros(0, np.int64)
-        self.state = np.zeros(0, np.int64)
+        self.number = np.zeros(0, np.int64)  # Unlike a row, a pod's number is never reused.
+        self.state = np.zeros(0, np.int64)  # Change it only with `set_state`, which clears a cache.
         self.node = np.zeros(0, np.int64)
-        self.runtime_work_s = np.zeros(0)
-        self.start_work_s = np.zeros(0)
-        self.backlog = np.zeros(0)
+        self.runtime_work_s = np.zeros(0)  # The runtime still needs these core seconds for a step.
+        self.start_work_s = np.zeros(0)  # The pod still needs these core seconds to get ready.
+        self.backlog_lines = np.zeros(0)  # These log lines are written but not shipped.
         self._next_number = 0
         self._rows_by_states: dict[tuple[int, ...], PodRows] = {}
 
@@ -57,7 +55,7 @@ class Pods:
         self.node[rows] = NO_NODE
         self.runtime_work_s[rows] = 0.0
         self.start_work_s[rows] = 0.0
-        self.backlog[rows] = 0.0
+        self.backlog_lines[rows] = 0.0
         return rows
 
     def set_state(self, rows: PodRows | int, state: int) -> None:
@@ -73,7 +71,7 @@ class Pods:
             is_in_state = np.logical_or.reduce([self.state == state for state in states])
             rows = np.flatnonzero(is_in_state)
 
-            # Rows are in the order of age until one is reused.
+            # Sorting is slow, and rows are in the order of age until one is reused.
             numbers = self.number[rows]
             is_sorted = (numbers[1:] > numbers[:-1]).all()
             if not is_sorted:
@@ -85,5 +83,11 @@ class Pods:
         return len(self.rows_in_state(*states))
 
     def _grow(self, rows: int) -> None:
-        for name in ("number", "state", "node", "runtime_work_s", "start_work_s", "backlog"):
-            setattr(self, name, np.pad(getattr(self, name), (0, rows)))
+        """Append rows of zeros, which have the state FREE_ROW."""
+        at_end = (0, rows)
+        self.number = np.pad(self.number, at_end)
+        self.state = np.pad(self.state, at_end)
+        self.node = np.pad(self.node, at_end)
+        self.runtime_work_s = np.pad(self.runtime_work_s, at_end)
+        self.start_work_s = np.pad(self.start_work_s, at_end)
+        self.backlog_lines = np.pad(self.backlog_lines, at_end)

@@ -3,7 +3,8 @@
 A client's blocking query stays open until its service changes, and is then *woken*. Woken queries
 wait in one queue, of which the servers answer a fixed number per second. Every other request waits
 behind them, for as long as the queue takes to drain. A query that already waits is not woken again,
-because it will get the newest state anyway.
+because it will get the newest state anyway. For example, if 700 queries are woken and the servers
+answer 100 a second, then 600 are left after that second, and a request waits 6 s.
 
 The rate of answers depends on the CPU that is left below two limits (*caps*): that of the *core
 node*, on which the servers run, and optionally that of the leader (`shape.consul_cap_multiple`).
@@ -23,7 +24,7 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.workloads import SERVING, WorkloadServices
 
-WORKLOAD_ANSWER_S = 1.3e-3
+OWN_SERVICE_ANSWER_S = 1.3e-3
 """If each pod has its own service, an answer takes this much CPU of all three servers together. It
 was measured when one pod left."""
 LEADER_SHARE = 1 / 3
@@ -32,7 +33,7 @@ CORE_NODE_CORES = 0.25
 SERVER_CORES = 0.036
 LEADER_CORES = 0.051
 """These are the measured steady uses of the core node, of an average server, and of the leader."""
-CORE_MULTIPLE = 2.5
+CORE_NODE_CAP_MULTIPLE = 2.5
 """The lab raises the core node's cap to this many times its steady use (lab/sizing/caps.py)."""
 SPARE_CORES_MIN = 0.01
 """At least this much CPU is left for answers. With a cap below its idle use, a real server never
@@ -42,18 +43,12 @@ LOAD_WINDOW_S = 10.0
 
 
 class QueryQueue(ABC):
-    """Holds the queue of woken queries.
-
-    Attributes:
-        answers_per_s: how many queries the servers can answer in a second.
-        waiting: the number of queries that were woken and have no answer yet.
-        load: the queries that are woken in a second, divided by `answers_per_s`; at most 1.
-    """
+    """Holds the queue of woken queries."""
 
     def __init__(self, answers_per_s: float, load: float) -> None:
         self.answers_per_s = answers_per_s
-        self.waiting = 0.0
-        self.load = load
+        self.waiting = 0.0  # These queries were woken, and have no answer yet.
+        self.load = load  # This is the rate of wake-ups divided by that of answers, at most 1.
 
     @abstractmethod
     def simulate_second(self, states: NDArray[np.int8]) -> None:
@@ -71,7 +66,9 @@ class QueryQueue(ABC):
         """Return the time that a series of requests saves because the queue drains meanwhile.
 
         The first waits for `extra_latency_ms`. During that wait the queue refills only by the
-        factor `load`, so each further request waits `load` times as long as the one before.
+        factor `load`, so each further request waits `load` times as long as the one before. With
+        a latency of 1,000 ms and a load of 0.5, three requests wait 1,000 + 500 + 250 ms instead of
+        3,000, which saves 1,250 ms.
         """
         full_waits = sum(self.load**earlier for earlier in range(requests))
         return self.extra_latency_ms() * (requests - full_waits)
@@ -80,8 +77,8 @@ class QueryQueue(ABC):
 class SharedQueries(QueryQueue):
     """Models queries that all watch the app's service, so that any change wakes all of them.
 
-    A run with `scale` times the pods of its experiment has that many services, each with
-    `per_service` queries. The load is assumed to be 1.
+    A run that is `scale` times as large as on containers has that many services, each with
+    `per_service` queries. The load is assumed to be 1, so the queue never drains during a request.
     """
 
     def __init__(self, per_service: int, scale: float, answers_per_s: float) -> None:
@@ -151,15 +148,20 @@ def create_queries(experiment: Experiment, plan: RunPlan, costs: Costs) -> Query
 
 
 def answer_rate_per_s(experiment: Experiment, costs: Costs) -> float:
-    """Return how many queries the servers answer in a second, at the experiment's own size."""
+    """Return how many queries the servers answer in a second, at the experiment's own size.
+
+    That is the spare CPU divided by the work of an answer: 0.3 cores / 3 ms are 100 a second.
+    """
     shape = experiment.shape
     if experiment.workload.own_services:
-        answer_s = WORKLOAD_ANSWER_S
-        spare_cores = max(shape.core_cap_cores, CORE_MULTIPLE * CORE_NODE_CORES) - CORE_NODE_CORES
+        answer_s = OWN_SERVICE_ANSWER_S
+        cap_cores = max(shape.core_cap_cores, CORE_NODE_CAP_MULTIPLE * CORE_NODE_CORES)
+        spare_cores = cap_cores - CORE_NODE_CORES
     else:
         answer_s = costs.watch_answer_s
         spare_cores = shape.core_cap_cores - costs.core_cores
 
+    # The leader's cap is a multiple of an average server's use. A multiple of 0 means no cap.
     if shape.consul_cap_multiple:
         leader_spare_cores = shape.consul_cap_multiple * SERVER_CORES - LEADER_CORES
         spare_cores = min(spare_cores, leader_spare_cores / LEADER_SHARE)

@@ -1,8 +1,8 @@
 """Collects the events of a simulated run, and writes those that open and end its history.
 
-The history has the same kinds of events as that of a run on containers, so that the same checkers
-can judge it. Phases and faults are known in advance, so they are all recorded at the start, and the
-events are sorted at the end.
+A *history* is the list of all events of a run. A simulated one has the same kinds of events as one
+on containers, so that the same checkers can judge it. Phases and faults are known in advance, so
+they are all recorded at the start, and the events are sorted at the end.
 """
 
 from collections.abc import Mapping
@@ -43,6 +43,7 @@ class EventCollector:
         self.sample_count = 0
 
     def add(self, at_s: float, kind: str, **fields: Any) -> None:
+        """Add an event, such as `add(1, "phase", phase="steady", state="begin")`."""
         rank = RANK_BY_KIND.get(kind, DEFAULT_RANK)
         self._events.append(_RecordedEvent(round(at_s, 4), rank, kind, fields))
 
@@ -87,7 +88,15 @@ def record_run_start(
 
     `header` has further fields of the opening event, such as the command that made the run.
     """
-    _record_opening(events, experiment, plan, platform, header)
+    events.add(
+        0.0,
+        "run",
+        experiment=experiment.model_dump(mode="json"),
+        seed=experiment.seed,
+        world="simulated",
+        settings=_describe_settings(plan, platform),
+        **(_empty_header() | dict(header)),
+    )
 
     for phase in plan.phases():
         events.add(phase.begin_s, "phase", phase=phase.name, state="begin")
@@ -112,20 +121,14 @@ def record_run_end(events: EventCollector, plan: RunPlan, platform: Platform) ->
     Raises:
         ArithmeticError: the model has lost or invented log lines.
     """
-    end_s = float(plan.end)
+    end_s = float(plan.end_s)
     events.add(end_s, "accounting", **_count_log_lines(platform), unaccounted=0, duplicates=0)
     events.add(end_s, "lab", cpu_cores_mean=None, samples=events.sample_count, samples_late=0)
     events.add(end_s, "end", status="completed", reason="")
 
 
-def _record_opening(
-    events: EventCollector,
-    experiment: Experiment,
-    plan: RunPlan,
-    platform: Platform,
-    header: Mapping[str, Any],
-) -> None:
-    settings = {
+def _describe_settings(plan: RunPlan, platform: Platform) -> dict[str, Any]:
+    return {
         "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.nodes},
         "costs": asdict(platform.costs),
         "timers": asdict(platform.timers),
@@ -135,42 +138,37 @@ def _record_opening(
             "flood_asks_per_s": plan.burst_requests_per_s,
         },
     }
-    origin = {
+
+
+def _empty_header() -> dict[str, Any]:
+    """Return the fields in which a run on containers says where and how it was made."""
+    return {
         "host": {},
         "started_utc": None,
         "command": "",
         "git": {},
         "versions": {},
         "calibration": {},
-        **header,
     }
-    events.add(
-        0.0,
-        "run",
-        experiment=experiment.model_dump(mode="json"),
-        seed=experiment.seed,
-        world="simulated",
-        settings=settings,
-        **origin,
-    )
 
 
 def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
     """Record when the load generator starts, and when it switches to a flood of logs and back."""
-    events.add(plan.steady, "locust", change="start", profile="steady")
-    if not plan.is_flooding(plan.flood):
+    events.add(plan.steady_begin_s, "locust", change="start", profile="steady")
+    if not plan.is_flooding(plan.flood_begin_s):
         return
 
-    events.add(plan.flood, "step", step="flood", state="begin")
-    events.add(plan.flood, "locust", change="stop", profile="steady")
-    events.add(plan.flood, "locust", change="start", profile="flood")
+    events.add(plan.flood_begin_s, "step", step="flood", state="begin")
+    events.add(plan.flood_begin_s, "locust", change="stop", profile="steady")
+    events.add(plan.flood_begin_s, "locust", change="start", profile="flood")
 
-    events.add(plan.recovery, "step", step="flood", state="end")
-    events.add(plan.recovery, "locust", change="stop", profile="flood")
-    events.add(plan.recovery, "locust", change="start", profile="steady")
+    events.add(plan.recovery_begin_s, "step", step="flood", state="end")
+    events.add(plan.recovery_begin_s, "locust", change="stop", profile="flood")
+    events.add(plan.recovery_begin_s, "locust", change="start", profile="steady")
 
 
 def _record_fault(events: EventCollector, planned: PlannedFault) -> None:
+    """Record the steps that inject and heal a fault, and the fault's own changes of state."""
     name = planned.fault.fault
     events.add(planned.inject_s, "step", step=name, state="begin")
     events.add(planned.heal_s, "step", step="release", state="begin")
@@ -191,8 +189,8 @@ def _count_log_lines(platform: Platform) -> dict[str, int]:
     lines = platform.lines
     pods = platform.pods
     written = round(lines.written)
-    gone = round(lines.gone_with_pod)
-    backlog = round(float(pods.backlog[pods.node != NO_NODE].sum()))
+    gone = round(platform.lifecycle.lost_lines)
+    backlog = round(float(pods.backlog_lines[pods.node != NO_NODE].sum()))
 
     delivered = written - backlog - gone
     if abs(delivered - lines.delivered) > ROUNDING_LINES_MAX:

@@ -1,7 +1,7 @@
 """Models the fault rolling-update, which replaces the pods one at a time.
 
 As on containers (lab/faults/rolling_update.py), each step adds a pod, waits until all pods run,
-ends an old one, and pauses. It replaces a single pod however many there are.
+ends an old one, and pauses. With 10 replicas, the Deployment wants 11 until 11 run, and then 10.
 """
 
 from dataclasses import dataclass
@@ -21,15 +21,10 @@ class Scaling(NamedTuple):
 
 @dataclass(slots=True)
 class RollingUpdater:
-    """Decides in each second of a rolling update what the Deployment does.
+    """Decides in each second of a rolling update what the Deployment does."""
 
-    Args:
-        replicas: the Deployment's replicas before the update.
-        resumes_at_s: when the pause after the last step ends.
-    """
-
-    replicas: int
-    resumes_at_s: float = 0.0
+    replicas: int  # The Deployment has this many before and after the update.
+    resumes_at_s: float = 0.0  # The pause after the last step ends at this time.
 
     def simulate_second(self, at_s: int, pods: Pods, pause_s: float) -> Scaling:
         """Return this second's scaling. If it ends a pod, a pause of `pause_s` begins."""

@@ -1,5 +1,8 @@
 """Takes the samples of a simulated run, with the same series as the lab's probes on containers.
 
+A *sample* is the value of a *series* for a *target* at one moment, such as 1.3 for "lease_gap_s" of
+a node at second 42. If the probe would have got no answer, the value is None, with a reason.
+
 Most samples only read the state of a model. But a latency is drawn from the run's one random
 generator, and a deploy also changes Consul. So the order of the samples is part of the model:
 changing it gives a seed another history.
@@ -10,7 +13,7 @@ from dataclasses import dataclass
 import numpy as np
 
 from lab.sim.chain.agents import PodAgents
-from lab.sim.chain.deploys import DEPLOY_INTERVAL_S
+from lab.sim.chain.deploys import DEPLOY_INTERVAL_S, DEPLOY_STEPS
 from lab.sim.chain.latencies import REQUEST_TIMEOUT_MS, Latencies
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
@@ -41,14 +44,14 @@ class Sampler:
     latencies: Latencies
     rng: np.random.Generator
 
-    def take_samples(self, at_s: int, joins: int, *, is_broker_up: bool) -> None:
-        """Take the samples that are due at `at_s`. `joins` agents joined in the second before."""
+    def take_samples(self, at_s: int, *, is_broker_up: bool) -> None:
+        """Take the samples that are due at `at_s`."""
         self._sample_broker(at_s, is_up=is_broker_up)
         self._sample_cluster(at_s)
-        self._sample_gossip(at_s, joins)
+        self._sample_gossip(at_s)
         self._sample_nodes(at_s)
-        for earlier_s in (0.5, 0.0):  # Reads are sampled twice a second.
-            self._sample_agent_read(at_s - earlier_s)
+        self._sample_agent_read(at_s - 0.5)  # Reads are sampled twice a second.
+        self._sample_agent_read(float(at_s))
 
         self._sample_consul(at_s)
         live_backends = self.services.count_live_backends(self.platform)
@@ -63,38 +66,37 @@ class Sampler:
 
     def _sample_broker(self, at_s: int, *, is_up: bool) -> None:
         answer_ms = BROKER_LATENCY_MS * float(self.rng.lognormal(0, BROKER_LATENCY_SPREAD))
+        lines = self.platform.lines
         samples = (
             ("kafka_answer_ms", "broker", answer_ms),
-            ("kafka_end_offset", "logs", self.platform.lines.delivered),
-            ("shipped_lines_per_s", "logs", self.platform.lines.shipped_last_second),
+            ("kafka_end_offset", "logs", lines.delivered),
+            ("shipped_lines_per_s", "logs", lines.shipped_last_second),
         )
         for series, target, value in samples:
-            if is_up:
-                self.events.add_sample(at_s, series, target, value)
-            else:
-                self.events.add_sample(at_s, series, target, None, "timed out after 2 s")
+            answer = value if is_up else None
+            self.events.add_sample(at_s, series, target, answer, "timed out after 2 s")
 
     def _sample_cluster(self, at_s: int) -> None:
         platform = self.platform
         pods = platform.pods
-        backlog_bytes_max = float(pods.backlog.max(initial=0.0)) * platform.costs.line_bytes
+        backlog_bytes_max = float(pods.backlog_lines.max(initial=0.0)) * platform.costs.line_bytes
 
         add = self.events.add_sample
         add(at_s, "nodes_not_ready", "cluster", int((~platform.nodes.ready).sum()))
         add(at_s, "pods_running", "lab", pods.count_in_state(RUNNING))
         add(at_s, "pods_pending", "lab", pods.count_in_state(PENDING, CREATING, STARTING))
         add(at_s, "pods_terminating", "lab", pods.count_in_state(EVICTED, STOPPING, REMOVING))
-        add(at_s, "evictions_total", "lab", platform.evictions)
+        add(at_s, "evictions_total", "lab", platform.controllers.evictions)
         add(at_s, "log_backlog_bytes_max", "pod-max", backlog_bytes_max)
 
-    def _sample_gossip(self, at_s: int, joins: int) -> None:
-        for series, value in self.agents.pool_samples(joins).items():
+    def _sample_gossip(self, at_s: int) -> None:
+        for series, value in self.agents.pool_samples().items():
             self.events.add_sample(at_s, series, "pool", value)
-        health_score = self.agents.observer_health_score()
+        health_score = self.agents.observer.health_score()
         self.events.add_sample(at_s, "memberlist_health_score", "server", health_score)
 
     def _sample_nodes(self, at_s: int) -> None:
-        is_thinned = self.agents.extrapolator is not None
+        is_thinned = self.agents.observer.extrapolator is not None
         sampled_max = SAMPLED_NODES_MAX_THINNED if is_thinned else SAMPLED_NODES_MAX
         line_bytes = self.platform.costs.line_bytes
 
@@ -120,11 +122,11 @@ class Sampler:
             add(at_s, "node_throttled_ratio", name, nodes.throttled_ratios(platform.costs)[node])
             add(at_s, "node_cpu_cores", name, nodes.load[node] * nodes.cap_cores)
         if at_s % platform.timers.cri_every_s == 0:
-            cri_ms = self.latencies.draw_cri_ms(platform, node)
+            cri_ms = self.latencies.draw_cri_ms(node)
             add(at_s, "cri_latency_ms", name, _if_in_time(cri_ms, platform.timers.cri_timeout_ms))
 
     def _sample_agent_read(self, at_s: float) -> None:
-        agent_ms = self.latencies.draw_agent_read_ms(self.platform)
+        agent_ms = self.latencies.draw_agent_read_ms()
         if agent_ms is None:
             self.events.add_sample(at_s, "agent_read_ms", "agents", None, "connection refused")
             return
@@ -149,12 +151,11 @@ class Sampler:
                 "vault_leader": code == ACTIVE_CODE,
             }
             for series, value in values.items():
-                if code is None:
-                    self.events.add_sample(at_s, series, instance, None, "timed out after 5 s")
-                else:
-                    self.events.add_sample(at_s, series, instance, value)
+                answer = None if code is None else value
+                self.events.add_sample(at_s, series, instance, answer, "timed out after 5 s")
 
     def _sample_login(self, at_s: int) -> None:
+        # The probe asks the two instances in turn.
         login_number = at_s // LOGIN_EVERY_S
         instance = INSTANCE_NAMES[login_number % len(INSTANCE_NAMES)]
         login_ms = self.services.vault.draw_login_ms(at_s, self.services.servers)
@@ -162,8 +163,8 @@ class Sampler:
 
     def _sample_balancer_config(self, at_s: int, live_backends: int) -> None:
         balancer = self.services.balancer
-        # The balancer's times are starts of seconds, and the last one simulated is `at_s` - 1.
-        age_s = max(0.0, at_s - 1 - balancer.in_sync_at_s)
+        last_simulated_s = at_s - 1  # The balancer's times are starts of seconds.
+        age_s = max(0.0, last_simulated_s - balancer.in_sync_at_s)
 
         add = self.events.add_sample
         add(at_s, "lb_config_age_s", "balancer", age_s)
@@ -172,7 +173,7 @@ class Sampler:
         add(at_s, "lb_rerenders", "balancer", balancer.renders)
 
     def _sample_balancer_answer(self, at_s: int, live_backends: int) -> None:
-        page_ms = self.latencies.draw_page_ms(self.platform) if live_backends else None
+        page_ms = self.latencies.draw_page_ms() if live_backends else None
         self.events.add_sample(at_s, "lb_answer_ms", "balancer", _if_in_time(page_ms))
 
     def _sample_deploy(self, at_s: int) -> None:
@@ -181,11 +182,12 @@ class Sampler:
         result = deploys.simulate_deploy(at_s, services.vault, services.servers, services.balancer)
 
         self.events.add_sample(at_s, "deploy_ms", "canary", result.took_ms, result.reason)
-        for step, failures in deploys.failed.items():
-            self.events.add_sample(at_s, "deploys_failed", step, failures)
+        for step in DEPLOY_STEPS:
+            self.events.add_sample(at_s, "deploys_failed", step, deploys.failures_by_step[step])
 
 
 def _if_in_time(took_ms: float | None, timeout_ms: float = REQUEST_TIMEOUT_MS) -> float | None:
+    """Return the latency, or None if the probe would have given up before the answer."""
     if took_ms is None or took_ms > timeout_ms:
         return None
     return took_ms

@@ -8,11 +8,12 @@ from collections.abc import Sequence
 
 import numpy as np
 
-from lab.sim.chain.agents import MemberChange
 from lab.sim.chain.balancer import BalancerModel
 from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.deploys import DEPLOY_INTERVAL_S, WRITES_PER_DEPLOY, Deploys
-from lab.sim.chain.platform import ClusterChange, Platform
+from lab.sim.chain.lifecycle import PodStep
+from lab.sim.chain.observer import MemberChange
+from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import EVICTED, RUNNING
 from lab.sim.chain.vault import LOGIN_WRITES, VaultModel
 
@@ -21,8 +22,9 @@ LOGIN_EVERY_S = 3
 PROBE_WRITES_PER_S = 1.0 + LOGIN_WRITES / LOGIN_EVERY_S + WRITES_PER_DEPLOY / DEPLOY_INTERVAL_S
 """The lab's probes write to Consul once a second (lab/probes/consul.py), log in, and deploy."""
 VAULT_SESSION_OWNER = -2
-"""In a `MemberChange`, Consul's servers are the "pods" -3 to -1. Vault's session belongs to the
-second, because the changes are those that the first sees, and it never sees itself fail."""
+"""Vault's session ends if gossip marks this Consul server as failed. In a `MemberChange`, the three
+servers have the numbers -3 to -1. The first reports the changes, and never sees itself fail, so the
+session belongs to the second."""
 
 
 class Services:
@@ -31,7 +33,7 @@ class Services:
     def __init__(self, servers: ConsulServers) -> None:
         self.servers = servers
         self.vault = VaultModel(servers.costs, servers.rng)
-        self.balancer = BalancerModel(servers.passing_instances(0.0))
+        self.balancer = BalancerModel(servers.catalog.passing_instances(0.0))
         self.deploys = Deploys(servers.rng)
         self._vault_writes = 0
 
@@ -39,12 +41,12 @@ class Services:
         self,
         at_s: int,
         member_changes: Sequence[MemberChange],
-        cluster_changes: Sequence[ClusterChange],
+        pod_steps: Sequence[PodStep],
     ) -> None:
         """Simulate one second of the servers, and then of their clients."""
         gossip_changes = [(change.pod, change.state) for change in member_changes]
         client_writes = PROBE_WRITES_PER_S + self._vault_writes  # Vault made these a second ago.
-        self.servers.simulate_second(at_s, gossip_changes, cluster_changes, client_writes)
+        self.servers.simulate_second(at_s, gossip_changes, pod_steps, client_writes)
 
         has_failed = (VAULT_SESSION_OWNER, "failed") in gossip_changes
         self._vault_writes = self.vault.simulate_second(at_s, self.servers, owner_failed=has_failed)

@@ -5,6 +5,8 @@ the session after twice the TTL without a renewal, or at once if gossip marks th
 failed. After the lock delay, an instance takes the lock and restores all leases. If a storage error
 interrupts that, the instance seals itself, by design.
 
+For example, if the session ends at second 10, the lock is taken at 25, and a leader serves from 27.
+
 Sources: vault physical/consul/consul.go@0052d02 (TTL and lock wait of 15 s); consul api/lock.go
 renewSession, SessionTTLMultiplier and the lock delay; vault issues #2949 (a fail-over takes 32 to
 33 s), #8155 (sealing on a storage error) and #10463 (flapping with serfHealth).
@@ -18,6 +20,7 @@ from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.parameters import Costs
 
 INSTANCE_NAMES = ("vault-0", "vault-1")
+INSTANCES = range(len(INSTANCE_NAMES))
 ACTIVE_CODE = 200
 STANDBY_CODE = 429
 SEALED_CODE = 503
@@ -39,23 +42,14 @@ LOGIN_TIMEOUT_MS = 10_000.0
 
 @dataclass(slots=True)
 class VaultModel:
-    """Holds the state of Vault's instances, which are numbered as in `INSTANCE_NAMES`.
-
-    Args:
-        leader: the instance that serves requests, if any.
-        successor: the instance that has taken the lock and is restoring the leases, if any.
-        sealed: the instances that have sealed themselves. Nobody unseals them.
-        renewed_s: when the leader last renewed its session.
-        lock_free_from_s: when the lock delay ends.
-        restoring_until_s: when the successor will have restored the leases.
-    """
+    """Holds the state of Vault's instances, which are numbered as in `INSTANCE_NAMES`."""
 
     costs: Costs
     rng: np.random.Generator
-    leader: int | None = 0
-    successor: int | None = None
-    sealed: set[int] = field(default_factory=set)
-    renewed_s: float = 0.0
+    leader: int | None = 0  # This instance serves requests. During a fail-over there is none.
+    successor: int | None = None  # This instance has taken the lock, and is restoring the leases.
+    sealed: set[int] = field(default_factory=set)  # Nobody unseals these instances.
+    renewed_at_s: float = 0.0  # The leader last renewed its session at this time.
     lock_free_from_s: float = 0.0
     restoring_until_s: float = 0.0
 
@@ -66,29 +60,23 @@ class VaultModel:
         """
         if self.successor is not None:
             self._restore_leases(at_s, servers, self.successor)
-        elif self.leader is None:
+            return 0
+        if self.leader is None:
             self._try_lock(at_s, servers)
-        elif owner_failed or at_s - self.renewed_s > SESSION_EXPIRY_S:
+            return 0
+
+        session_age_s = at_s - self.renewed_at_s
+        if owner_failed or session_age_s > SESSION_EXPIRY_S:
             self.leader = None
             self.lock_free_from_s = at_s + LOCK_DELAY_S
-        elif at_s - self.renewed_s >= RENEW_EVERY_S:
-            has_renewed = self._try_renewal(at_s, servers)
-            return 1 if has_renewed else 0
+        elif session_age_s >= RENEW_EVERY_S and _write_succeeds(at_s, servers, RENEW_TIMEOUT_MS):
+            self.renewed_at_s = at_s
+            return 1
         return 0
 
     def health_codes(self, at_s: float, servers: ConsulServers) -> list[int | None]:
         """Return the health status of each instance, or None for one that does not answer."""
-        codes: list[int | None] = []
-        for instance in range(len(INSTANCE_NAMES)):
-            if instance in self.sealed:
-                codes.append(SEALED_CODE)
-            elif servers.is_leaderless(at_s):
-                codes.append(None)
-            elif instance == self.leader:
-                codes.append(ACTIVE_CODE)
-            else:
-                codes.append(STANDBY_CODE)
-        return codes
+        return [self._health_code(instance, at_s, servers) for instance in INSTANCES]
 
     def draw_login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
         """Return the latency of a login, whose writes follow each other, or None if it fails."""
@@ -101,33 +89,38 @@ class VaultModel:
         if self.leader is None:
             return None
 
-        # Each write was drawn behind Consul's whole queue of queries, which in fact drains.
+        # Each write's latency includes a wait for all queries that Consul has yet to answer. In
+        # fact that queue gets shorter during the login, so the later writes wait less.
         took_ms = self.costs.login_ms + sum(writes_ms) - servers.queries.drained_ms(LOGIN_WRITES)
         return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
 
-    def _try_renewal(self, at_s: int, servers: ConsulServers) -> bool:
-        write_ms = servers.draw_write_ms(at_s)
-        if write_ms is None or write_ms > RENEW_TIMEOUT_MS:
-            return False
-        self.renewed_s = at_s
-        return True
+    def _health_code(self, instance: int, at_s: float, servers: ConsulServers) -> int | None:
+        if instance in self.sealed:
+            return SEALED_CODE
+        if servers.is_leaderless(at_s):
+            return None
+        return ACTIVE_CODE if instance == self.leader else STANDBY_CODE
 
     def _try_lock(self, at_s: int, servers: ConsulServers) -> None:
         if at_s < self.lock_free_from_s or servers.is_leaderless(at_s):
             return
 
-        unsealed = [number for number in range(len(INSTANCE_NAMES)) if number not in self.sealed]
+        unsealed = [instance for instance in INSTANCES if instance not in self.sealed]
         if unsealed:
             self.successor = unsealed[int(self.rng.integers(len(unsealed)))]
             self.restoring_until_s = at_s + LEASE_RESTORE_S
 
     def _restore_leases(self, at_s: int, servers: ConsulServers, successor: int) -> None:
         """Let the successor work for a second, after which it may lead or have sealed itself."""
-        write_ms = servers.draw_write_ms(at_s)
-        if write_ms is None or write_ms > LOGIN_TIMEOUT_MS:
+        if not _write_succeeds(at_s, servers, LOGIN_TIMEOUT_MS):
             self.sealed.add(successor)
             self.successor = None
         elif at_s >= self.restoring_until_s:
             self.leader = successor
             self.successor = None
-            self.renewed_s = at_s
+            self.renewed_at_s = at_s
+
+
+def _write_succeeds(at_s: int, servers: ConsulServers, timeout_ms: float) -> bool:
+    write_ms = servers.draw_write_ms(at_s)
+    return write_ms is not None and write_ms <= timeout_ms

@@ -18,11 +18,13 @@ import numpy as np
 from lab.experiments.experiment import Experiment
 from lab.history.history import Event
 from lab.sim.chain.agents import PodAgents
+from lab.sim.chain.catalog import Catalog
 from lab.sim.chain.consul import ConsulServers
-from lab.sim.chain.latencies import REQUESTS_CSV_HEADER, Latencies
+from lab.sim.chain.latencies import REQUESTS_CSV_HEADER, Latencies, RequestBatch
+from lab.sim.chain.lifecycle import NodeChange, PodStep
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
 from lab.sim.chain.plan import RunPlan
-from lab.sim.chain.platform import ClusterChange, Platform, PlatformLoad
+from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
 from lab.sim.chain.queries import create_queries
 from lab.sim.chain.record import EventCollector, record_run_end, record_run_start
 from lab.sim.chain.rolling_update import RollingUpdater, Scaling
@@ -56,7 +58,7 @@ def simulate(
         Refused: the simulator has no model of a fault.
     """
     simulation = Simulation(experiment, costs, header or {})
-    end_s = simulation.plan.end
+    end_s = simulation.plan.end_s
     for at_s in range(end_s):
         simulation.simulate_second(at_s)
         if on_progress is not None:
@@ -73,12 +75,14 @@ class Simulation:
         costs = _costs_for_experiment(experiment, costs)
 
         self.plan = plan
-        self.platform = _create_platform(experiment, plan, costs, rng)
+        self.platform = Platform(_cluster_setup(experiment, plan), costs, rng)
         self.updater = RollingUpdater(plan.pods)
-        self.agents = PodAgents(plan.pods, plan.end - plan.outage, costs, rng)
+        self.agents = PodAgents(plan.pods, plan.end_s - plan.outage_begin_s, costs, rng)
+
+        catalog = Catalog(plan.pods, pods_max=self.agents.members_max)
         queries = create_queries(experiment, plan, costs)
-        self.services = Services(ConsulServers(plan.pods, self.agents.names, costs, rng, queries))
-        self.latencies = Latencies(costs, rng)
+        self.services = Services(ConsulServers(catalog, costs, rng, queries))
+        self.latencies = Latencies(self.platform, costs, rng)
         self._uses_balancer = experiment.workload.through == "balancer"
         self._lines_before_time_lapse = 0.0
 
@@ -96,16 +100,15 @@ class Simulation:
         for cluster_change in cluster_changes:
             self._record_cluster_change(at_s, cluster_change)
 
-        member_changes = self.agents.simulate_second(at_s, self.platform, cluster_changes)
+        pod_steps = [change for change in cluster_changes if isinstance(change, PodStep)]
+        member_changes = self.agents.simulate_second(at_s, self.platform, pod_steps)
         for change in member_changes:
             member = change.member_name
             self.events.add(change.at_s, "member_change", member=member, state=change.state)
 
-        self.services.simulate_second(at_s, member_changes, cluster_changes)
+        self.services.simulate_second(at_s, member_changes, pod_steps)
         self._record_requests(at_s, load)
-
-        joins = sum(change.state == "alive" for change in member_changes)
-        self.sampler.take_samples(at_s + 1, joins, is_broker_up=load.broker_up)
+        self.sampler.take_samples(at_s + 1, is_broker_up=load.broker_up)
 
     def finish_run(self) -> SimulationOutput:
         """End the history, and add to its opening event how far the run can be trusted."""
@@ -124,8 +127,9 @@ class Simulation:
         if lapse is None:
             return
 
-        # The time-lapse counts its times from the start of the outage.
-        outage_s = self.plan.outage
+        # The writing begins with the broker's pause, and is followed by a rest until it returns.
+        # These three times count from the start of the outage.
+        outage_s = self.plan.outage_begin_s
         if at_s - outage_s == math.floor(lapse.begin_s):
             self._lines_before_time_lapse = self.platform.lines.written
             self.events.add(outage_s + lapse.begin_s, "backlog", state="pause")
@@ -156,9 +160,9 @@ class Simulation:
             gossip_packets=self.agents.packets_by_pod_row(self.platform),
         )
 
-    def _record_cluster_change(self, at_s: int, change: ClusterChange) -> None:
-        if change.kind == "node":
-            self.events.add(at_s, "node", node=change.node, ready=change.new_state)
+    def _record_cluster_change(self, at_s: int, change: PodStep | NodeChange) -> None:
+        if isinstance(change, NodeChange):
+            self.events.add(at_s, "node", node=change.node, ready=change.ready)
         elif change.new_state not in UNREPORTED_POD_CHANGES:
             pod = f"app-{change.pod}"
             reason = "DeletionByTaintManager" if change.new_state == "evicting" else ""
@@ -171,10 +175,12 @@ class Simulation:
         profile = "flood" if self.plan.is_flooding(at_s) else "steady"
         has_route = not self._uses_balancer or self.services.count_live_backends(platform) > 0
 
-        record = self.latencies.record_requests
-        record(at_s, platform, profile, "page", load.pages, has_route=has_route)
+        pages = RequestBatch(profile, "page", load.pages, platform.page_pod_rows(), has_route)
+        self.latencies.record_requests(at_s, pages)
+
         # The requests that only write logs go to a NodePort, not through the balancer.
-        record(at_s, platform, profile, "log", load.burst_requests, has_route=True)
+        log_burst = RequestBatch(profile, "log", load.burst_requests, platform.serving_pod_rows())
+        self.latencies.record_requests(at_s, log_burst)
 
 
 def _costs_for_experiment(experiment: Experiment, costs: Costs) -> Costs:
@@ -183,27 +189,27 @@ def _costs_for_experiment(experiment: Experiment, costs: Costs) -> Costs:
     return replace(costs, system_share=system_share, lines_per_request=lines_per_request)
 
 
-def _create_platform(
-    experiment: Experiment, plan: RunPlan, costs: Costs, rng: np.random.Generator
-) -> Platform:
-    shape = experiment.shape
-    lines_per_s = plan.requests_per_s * costs.lines_per_request
-    platform = Platform(plan.pods, plan.nodes, shape.cap_multiple, costs, rng, lines_per_s)
-
-    platform.evicts_pods = experiment.kubernetes.evict_pods
-    platform.timers = Timers(
-        grace_s=float(shape.node_grace_period_s),
+def _cluster_setup(experiment: Experiment, plan: RunPlan) -> ClusterSetup:
+    workload = experiment.workload
+    timers = Timers(
+        grace_s=float(experiment.shape.node_grace_period_s),
         toleration_s=float(experiment.kubernetes.toleration_s),
     )
-
-    # With a shared service, pages go to the pods of Ready nodes on either route, so that stored
-    # experiments keep their results.
-    workload = experiment.workload
-    platform.routes_by_consul = workload.through == "balancer" and bool(workload.own_services)
-    return platform
+    return ClusterSetup(
+        pods=plan.pods,
+        nodes=plan.nodes,
+        cap_multiple=experiment.shape.cap_multiple,
+        lines_per_s=plan.requests_per_s * workload.lines_per_request,
+        timers=timers,
+        evicts_pods=experiment.kubernetes.evict_pods,
+        # If all pods share one Consul service, requests go to the pods of Ready nodes even through
+        # the balancer, so that stored experiments keep their results.
+        routes_by_consul=workload.through == "balancer" and bool(workload.own_services),
+    )
 
 
 def _fidelity_notes(fitted_runs: int) -> list[str]:
+    """Return the sentences that tell a reader of the report what the simulation leaves out."""
     if fitted_runs:
         origin_of_costs = (
             f"Costs and latencies are fitted to {fitted_runs} runs on containers, "

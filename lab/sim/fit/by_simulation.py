@@ -1,7 +1,7 @@
 """Fits the costs that have no equation, by simulating the runs' experiment until the results match.
 
 A *cost* is a field of the simulator's `Costs`. Runs on containers and simulated runs are compared
-by five *measures*. Each depends mostly on one cost:
+by five *measures* (run_sums.py). Each depends mostly on one cost:
 
 * `create_s`: the share of the time since the evictions in which the replacements were pending.
 * `stop_s`: the share of it that passed until the evicted pods' agents left.
@@ -15,23 +15,21 @@ stays near its default.
 """
 
 import math
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import replace
-from typing import Any, NamedTuple
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
 
 import numpy as np
 
 from lab.experiments.experiment import Experiment
-from lab.history.history import Event, History
+from lab.history.history import History
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit.equations import Z_95, Estimate
-from lab.sim.fit.store import SimulatorFit
+from lab.sim.fit.run_sums import sum_over_runs
+from lab.sim.fit.store import Z_95, Estimate, SimulatorFit
 from lab.sim.fit.windows import Floats
 
 FITTED_COSTS = ("create_s", "stop_s", "remove_s", "status_call_s", "turn_ms")
-LOGARITHM_OFFSET = 0.01
-"""This is added to a measure before its logarithm is taken, since a measure can be 0."""
 RUN_TO_RUN_SCATTER = 0.5
 """A measure has this relative scatter between two runs of one experiment on containers."""
 DEFAULT_SCATTER = math.log(10)
@@ -42,58 +40,21 @@ SOLVER_STEPS_MAX = 6
 """Each step of the solver costs six simulations per seed."""
 
 
-class RunSums(NamedTuple):
-    """Holds the sums from which the measures are computed. Those of several runs can be added.
-
-    Args:
-        pending_s, terminating_s: the pod-seconds in these two states.
-        until_left_s: the pod-seconds from each eviction until the pod's agent left the pool.
-        since_eviction_s: the pod-seconds from each eviction to the end of the run.
-        not_ready_s, node_losses: the node-seconds of NotReady, and how often a node was lost.
-        failures, member_s: how often a member was marked as failed, and the member-seconds.
-    """
-
-    pending_s: float
-    until_left_s: float
-    terminating_s: float
-    since_eviction_s: float
-    not_ready_s: float
-    node_losses: float
-    failures: float
-    member_s: float
-
-    def log_measures(self) -> Floats:
-        """Return the logarithms of the five measures, in the order of `FITTED_COSTS`."""
-        since_eviction_s = max(self.since_eviction_s, 1e-9)
-        measures = [
-            self.pending_s / since_eviction_s,
-            self.until_left_s / since_eviction_s,
-            self.terminating_s / since_eviction_s,
-            self.not_ready_s / max(self.node_losses, 1.0),
-            1000 * self.failures / max(self.member_s, 1e-9),
-        ]
-        return np.log(np.array(measures) + LOGARITHM_OFFSET)
-
-
 def fit_dynamics(
     real: Sequence[History],
     experiment: Experiment,
     known: Mapping[str, Estimate],
     seeds: Sequence[int],
-    say: Callable[[str], None],
+    report_progress: Callable[[str], None],
 ) -> dict[str, Estimate]:
-    """Fit those of the `FITTED_COSTS` that are not known yet, or none if no pod was evicted.
+    """Fit those of the `FITTED_COSTS` that are not `known` yet, or none if no pod was evicted.
 
-    Args:
-        real: the runs on containers.
-        experiment: the experiment of these runs.
-        known: the costs that are already fitted.
-        seeds: the seeds to simulate with each set of values.
-        say: gets a line of progress for each set of values.
+    `real` has runs of the experiment on containers. The solver simulates each set of values that it
+    tries with all `seeds`, and describes it in a line for `report_progress`.
     """
     from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
 
-    real_sums = _sum_over_runs(real)
+    real_sums = sum_over_runs(real)
     if real_sums.since_eviction_s <= 0:
         return {}
 
@@ -103,28 +64,52 @@ def fit_dynamics(
 
     costs = SimulatorFit(known, runs=[], made_with={}).costs()
     names = [name for name in FITTED_COSTS if name not in known]
-    default_logs = np.log([getattr(costs, name) for name in names])
+    problem = _FitProblem(
+        experiment, seeds, costs, names, real_sums.log_measures(), len(real), report_progress
+    )
 
-    def residuals(logs: Floats) -> Floats:
-        trial: dict[str, Any] = dict(zip(names, np.exp(logs).tolist(), strict=True))
-        described = ", ".join(f"{name} {value:.3g}" for name, value in trial.items())
-        say(f"{len(seeds)} seeds with {described}")
-
-        simulated = (_simulate_history(experiment, replace(costs, **trial), seed) for seed in seeds)
-        mismatch = _sum_over_runs(simulated).log_measures() - real_sums.log_measures()
-        from_runs = mismatch * math.sqrt(len(real)) / RUN_TO_RUN_SCATTER
-        from_defaults = (logs - default_logs) / DEFAULT_SCATTER
-        return np.concatenate([from_runs, from_defaults])
-
-    # SciPy takes the step of the derivative as a share of each value.
-    steps = DERIVATIVE_STEP / np.maximum(np.abs(default_logs), 1e-3)
-    solution = least_squares(residuals, default_logs, diff_step=steps, max_nfev=SOLVER_STEPS_MAX)
+    # SciPy takes the step of the derivative as a share of each value, which must not be 0.
+    start = problem.default_logs
+    steps = DERIVATIVE_STEP / np.maximum(np.abs(start), 1e-3)
+    solution = least_squares(problem.residuals, start, diff_step=steps, max_nfev=SOLVER_STEPS_MAX)
     return _estimates_from_solution(names, solution.x, solution.jac, len(real))
+
+
+@dataclass(frozen=True, slots=True)
+class _FitProblem:
+    """Tells the solver how well trial values for the fields `names` of `costs` match real runs."""
+
+    experiment: Experiment
+    seeds: Sequence[int]
+    costs: Costs
+    names: Sequence[str]
+    real_log_measures: Floats
+    real_run_count: int
+    report_progress: Callable[[str], None]
+
+    @property
+    def default_logs(self) -> Floats:
+        return np.asarray(np.log([getattr(self.costs, name) for name in self.names]))
+
+    def residuals(self, logs: Floats) -> Floats:
+        """Return the errors of the measures and the distances from the defaults, both in sigmas."""
+        trial: dict[str, Any] = dict(zip(self.names, np.exp(logs).tolist(), strict=True))
+        described = ", ".join(f"{name} {value:.3g}" for name, value in trial.items())
+        self.report_progress(f"{len(self.seeds)} seeds with {described}")
+
+        costs = replace(self.costs, **trial)
+        histories = (_simulate_history(self.experiment, costs, seed) for seed in self.seeds)
+        mismatch = sum_over_runs(histories).log_measures() - self.real_log_measures
+
+        from_runs = mismatch * math.sqrt(self.real_run_count) / RUN_TO_RUN_SCATTER
+        from_defaults = (logs - self.default_logs) / DEFAULT_SCATTER
+        return np.concatenate([from_runs, from_defaults])
 
 
 def _estimates_from_solution(
     names: Sequence[str], logs: Floats, jacobian: Floats, run_count: int
 ) -> dict[str, Estimate]:
+    """Give each value the standard error of a least-squares fit, from the solver's derivatives."""
     values = np.exp(logs).tolist()
     covariance = np.linalg.inv(jacobian.T @ jacobian)
     log_errors = np.sqrt(np.diag(covariance)).tolist()
@@ -134,62 +119,15 @@ def _estimates_from_solution(
         factor = math.exp(Z_95 * log_error)
         # The runs count as evidence if they have at least halved the default's uncertainty.
         is_seen = log_error < DEFAULT_SCATTER / 2
-        estimates[name] = Estimate(value, value / factor, value * factor, is_seen, run_count)
+        estimates[name] = Estimate.within_factor(value, factor, seen=is_seen, n=run_count)
     return estimates
 
 
-def sum_run_measures(history: History) -> RunSums:
-    """Return the sums of a real or simulated run, from the end of its steady phase on."""
-    steady = history.phase_span_s("steady")
-    recovery = history.phase_span_s("recovery")
-    begin_s = steady[1] if steady else 0.0
-    end_s = recovery[1] if recovery else history.end_s
-
-    def events_in_span(kind: str) -> list[Event]:
-        return [event for event in history.events_of(kind) if begin_s <= event.at_s <= end_s]
-
-    evictions = [event for event in events_in_span("pod") if event["change"] == "evicting"]
-    evicted_s = {event["pod"]: event.at_s for event in evictions}
-    member_changes = events_in_span("member_change")
-    left_s = {event["member"]: event.at_s for event in member_changes if event["state"] == "left"}
-    until_left_s = [max(0.0, left_s.get(pod, end_s) - at_s) for pod, at_s in evicted_s.items()]
-
-    return RunSums(
-        pending_s=_integrate(history, "pods_pending", begin_s, end_s),
-        until_left_s=sum(until_left_s),
-        terminating_s=_integrate(history, "pods_terminating", begin_s, end_s),
-        since_eviction_s=sum(end_s - at_s for at_s in evicted_s.values()),
-        not_ready_s=_integrate(history, "nodes_not_ready", begin_s, end_s),
-        node_losses=sum(event["ready"] != "True" for event in events_in_span("node")),
-        failures=sum(event["state"] == "failed" for event in member_changes),
-        member_s=_integrate(history, "members_alive", begin_s, end_s),
-    )
-
-
-def _sum_over_runs(histories: Iterable[History]) -> RunSums:
-    sums_by_run = np.array([sum_run_measures(history) for history in histories], float)
-    return RunSums(*sums_by_run.sum(axis=0))
-
-
 def _recovery_s(history: History) -> float:
-    span = history.phase_span_s("recovery")
-    if span is None:
-        return 0.0
-    begin_s, end_s = span
+    begin_s, end_s = history.phase_span_s("recovery") or (0.0, 0.0)
     return end_s - begin_s
 
 
 def _simulate_history(experiment: Experiment, costs: Costs, seed: int) -> History:
     seeded = experiment.model_copy(update={"seed": seed})
     return History(simulate(seeded, costs).events)
-
-
-def _integrate(history: History, series: str, begin_s: float, end_s: float) -> float:
-    """Return a series' integral. A sample lasts until the next, and a missing value counts as 0."""
-    samples = [sample for sample in history.samples(series) if begin_s <= sample.at_s <= end_s]
-    ends_s = [sample.at_s for sample in samples[1:]] + [end_s]
-    return sum(
-        (until_s - sample.at_s) * sample.value
-        for sample, until_s in zip(samples, ends_s, strict=True)
-        if sample.value is not None
-    )

@@ -1,74 +1,51 @@
-"""Fits the costs that follow directly from the observations of runs.
+"""Fits the simulator's costs that follow directly from the observations of runs on containers.
 
-A *cost* is a field of the simulator's `Costs`. observed.py divides each run on containers into
-*windows* of a few seconds, in which a node is *full* (at its CPU limit, the *cap*) or *calm*.
+A *cost* is a field of `Costs`, such as the CPU with which a *logger* ships a log line. observed.py
+divides each run into *windows* of a few seconds, in which a node is *full* (at its CPU limit, the
+*cap*) or *calm*.
 
-For most costs, an equation of the model is solved once for each window, pod or answer. The estimate
-is the median of these values over all runs. Only the kubelet's share of the CPU needs a solver.
+An equation of the model is solved once for each window, pod or answer, and the estimate is the
+median of these values over all runs. For example, a window in which the loggers use 0.09 cores to
+ship 500 lines a second gives a `line_shipped_s` of 0.09 / 500 = 180 microseconds.
 """
 
 import math
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
-from statistics import NormalDist
 
 import numpy as np
 
-from lab.sim.chain.parameters import Costs, Timers, system_share_factor
+from lab.sim.chain.parameters import Costs
 from lab.sim.fit.observed import POD_STEPS, SHIPPING_MIN_PER_S, RunObservations
+from lab.sim.fit.renewals import fit_lease_renewals
+from lab.sim.fit.store import OBSERVATIONS_MIN, Z_95, Estimate
 from lab.sim.fit.windows import Floats, Mask
 
 DEFAULT_COSTS = Costs()
-OBSERVATIONS_MIN = 20
-"""A cost is fitted only if there are at least this many values."""
 REPLACEMENTS_MIN = 3
 """A rolling update replaces few pods, but their times hardly differ."""
-CALL_SPREAD_MAX = 2.5
-"""If most calls time out, the renewals cannot tell a larger spread from a larger median."""
-RENEWAL_QUANTILES = (0.1, 0.25, 0.5, 0.75, 0.9, 0.95)
-"""These quantiles cover the middle and the tail. A run has too few renewals for higher ones."""
 SINGLE_RUN_MARGIN = 0.1
 """One ratio has no scatter, so its margin is assumed. Margins are reported, but never simulated."""
-
-Z_95 = 1.96
-"""A 95 % interval reaches this many standard errors to each side."""
-MEDIAN_ERROR_FACTOR = 1.25
-"""In a normal distribution, a median has this times the standard error of a mean."""
 MEDIAN_DEVIATION_PER_SIGMA = 0.6745
 """Half the values of a normal distribution are within this many standard deviations."""
 
 
-@dataclass(frozen=True, slots=True)
-class Estimate:
-    """Holds one fitted cost.
-
-    Args:
-        value, low, high: the value and its 95 % interval.
-        seen: whether the runs determine the value. If not, it is mostly the default.
-        n: the number of observations.
-    """
-
-    value: float
-    low: float
-    high: float
-    seen: bool
-    n: int
-
-
 def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     """Return an estimate for each cost that these runs show. This needs SciPy."""
-    estimates = _fit_median("line_shipped_s", [_line_costs_s(run) for run in runs])
+    line_costs_s = [_line_costs_s(run) for run in runs]
     calm_cores = [_pod_cores(run, run.is_calm, DEFAULT_COSTS.system_cores) for run in runs]
-    estimates |= _fit_median("pod_cores", calm_cores)
-    estimates |= _fit_median("throttle_power", [_throttle_powers(run) for run in runs])
-    estimates |= _fit_lease_renewals(runs)
+    throttle_powers = [_throttle_powers(run) for run in runs]
 
-    # The system's share of a full node gives the CPU of its pods, and that gives what is left for
-    # the runtime's work.
+    estimates = _fit_median("line_shipped_s", line_costs_s)
+    estimates |= _fit_median("pod_cores", calm_cores)
+    estimates |= _fit_median("throttle_power", throttle_powers)
+    estimates |= fit_lease_renewals(runs)
+
+    # On a full node, the pods have what kubelet and runtime (the *system*) do not get.
     share = _fitted_or_default(estimates, "system_share")
-    starved_cores = [_pod_cores(run, run.is_full, share * _weighted_cap_cores(run)) for run in runs]
+    starved_cores = [_pod_cores(run, run.is_full, share * run.weighted_cap_cores) for run in runs]
     estimates |= _fit_median("starved_pod_cores", starved_cores)
 
+    # While a pod is replaced, the runtime has what the other pods leave.
     starved_pod_cores = _fitted_or_default(estimates, "starved_pod_cores")
     for cost in POD_STEPS:
         work_s = [_runtime_work_s(run, cost, starved_pod_cores) for run in runs]
@@ -89,17 +66,18 @@ def _fitted_or_default(estimates: Mapping[str, Estimate], cost: str) -> float:
 def _fit_median(
     cost: str, values_by_run: Sequence[Floats], count_min: int = OBSERVATIONS_MIN
 ) -> dict[str, Estimate]:
-    """Return the median of all values as the cost's estimate, or nothing if there are too few."""
+    """Return {cost: the median of all values}, or {} if there are too few values."""
     finite_by_run = [values[np.isfinite(values)] for values in values_by_run]
     finite_by_run = [values for values in finite_by_run if len(values)]
-    all_values = np.concatenate([np.zeros(0), *finite_by_run])
-    if len(all_values) < count_min:
+    if sum(map(len, finite_by_run)) < count_min:
         return {}
+    all_values = np.concatenate(finite_by_run)
 
     # The interval comes from the scatter between the runs, or else from that within the only one.
-    scattered = all_values
     if len(finite_by_run) > 1:
         scattered = np.array([np.median(values) for values in finite_by_run])
+    else:
+        scattered = all_values
     standard_error = float(scattered.std(ddof=1)) / math.sqrt(len(scattered))
 
     median = float(np.median(all_values))
@@ -145,6 +123,7 @@ def _fit_latency(latency: str, runs: Sequence[RunObservations]) -> dict[str, Est
     logs_by_run = [np.log(run.latencies_ms[latency]) for run in runs]
     median = _fit_median(f"{latency}_ms", [np.exp(logs) for logs in logs_by_run])
 
+    # The spread is the logarithms' standard deviation, estimated from their median deviation.
     deviations = [np.abs(logs - np.median(logs)) for logs in logs_by_run if len(logs)]
     spreads = [deviation / MEDIAN_DEVIATION_PER_SIGMA for deviation in deviations]
     return median | _fit_median(f"{latency}_spread", spreads)
@@ -168,80 +147,3 @@ def _fit_calibration_excess(
     margin = float(np.ptp(ratios)) if len(ratios) > 1 else SINGLE_RUN_MARGIN
     estimate = Estimate(mean, mean - margin, mean + margin, seen=True, n=len(ratios))
     return {"calibration_excess": estimate}
-
-
-def _fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
-    """Fit `system_share` and `call_spread` to the times between the renewals of starved kubelets.
-
-    The less CPU a kubelet gets, the longer its calls take, and the further apart its renewals are.
-    """
-    gaps_s = np.concatenate([run.renewal_gaps_s for run in runs])
-    if len(gaps_s) < OBSERVATIONS_MIN:
-        return {}
-    median_s, spread = _solve_for_call_time(gaps_s)
-
-    # In the model (chain/kubelet.py), median_s = lease_call_s x (needed CPU / granted CPU - 1).
-    # The gaps cannot tell these two factors apart, so `lease_call_s` keeps its default.
-    needed_over_granted = 1 + median_s / DEFAULT_COSTS.lease_call_s
-    cap_cores = float(np.mean([_weighted_cap_cores(run) for run in runs]))
-    needed_share = DEFAULT_COSTS.system_cores / cap_cores
-    share = needed_share / needed_over_granted
-
-    # Both costs get the relative uncertainty of the gaps' median.
-    count = len(gaps_s)
-    scatter = float(np.std(np.log(gaps_s)))
-    factor = math.exp(Z_95 * MEDIAN_ERROR_FACTOR * scatter / math.sqrt(count))
-    return {
-        "system_share": Estimate(share, share / factor, share * factor, seen=True, n=count),
-        "call_spread": Estimate(spread, spread / factor, spread * factor, seen=True, n=count),
-    }
-
-
-def _solve_for_call_time(gaps_s: Floats) -> tuple[float, float]:
-    """Return the median and the spread of the log-normal calls that best explain these gaps.
-
-    A gap is the kubelet's period plus the time until one of its calls succeeds.
-    """
-    from scipy.optimize import least_squares  # noqa: PLC0415  # SciPy is optional.
-
-    timers = Timers()
-    observed_logs: Floats = np.log(np.quantile(gaps_s, RENEWAL_QUANTILES))
-
-    def residuals(logs: Floats) -> Floats:
-        median_s, spread = np.exp(logs)
-        calls_s = call_time_quantiles(median_s, spread, timers.lease_timeout_s)
-        return np.asarray(np.log(timers.lease_renew_s + calls_s) - observed_logs)
-
-    start = np.log([DEFAULT_COSTS.lease_call_s, DEFAULT_COSTS.call_spread])
-    upper_bounds = [np.inf, math.log(CALL_SPREAD_MAX)]
-    solution = least_squares(residuals, start, bounds=(-np.inf, upper_bounds))
-    median_s, spread = map(float, np.exp(solution.x))
-    return median_s, spread
-
-
-def _weighted_cap_cores(run: RunObservations) -> float:
-    """Return the cap, scaled so that kubelet and runtime get `system_share` of it in this run."""
-    return run.cap_cores * system_share_factor(run.shape)
-
-
-def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """Return the `RENEWAL_QUANTILES` of the time T until a log-normal call beats its time-out.
-
-    A call that reaches `timeout_s` is repeated. If that happens with the probability q, then
-    P(T > n x timeout_s + r) = q ** n x P(call > r), for any r below the time-out.
-    """
-    normal = NormalDist()
-    timeout_probability = _clamp(1 - normal.cdf(math.log(timeout_s / median_s) / spread))
-
-    times_s = []
-    for quantile in RENEWAL_QUANTILES:
-        timeouts = math.floor(math.log(1 - quantile) / math.log(timeout_probability))
-        last_call_quantile = _clamp(1 - (1 - quantile) / timeout_probability**timeouts)
-        last_call_s = median_s * math.exp(spread * normal.inv_cdf(last_call_quantile))
-        times_s.append(timeouts * timeout_s + last_call_s)
-    return np.array(times_s)
-
-
-def _clamp(probability: float) -> float:
-    """Keep a probability away from 0 and 1, where the formulas above have no value."""
-    return min(1 - 1e-12, max(1e-12, probability))

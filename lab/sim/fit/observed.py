@@ -8,6 +8,7 @@ as full, calm or neither. CPU use, lease renewals and latencies are then sorted 
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from itertools import pairwise
 from pathlib import Path
 
 import numpy as np
@@ -16,7 +17,8 @@ from lab.core.errors import Refused
 from lab.core.requests import find_requests, read_requests
 from lab.experiments.model import Shape
 from lab.history.history import HISTORY_FILE, History
-from lab.sim.fit.windows import WINDOW_S, Floats, Mask, TimeWindows
+from lab.sim.chain.parameters import system_share_factor
+from lab.sim.fit.windows import Floats, Mask, TimeWindows, WindowedSamples
 
 SKIPPED_STARTUP_S = 15.0
 """This much of the steady phase is left out, because the system has just started (as in
@@ -50,35 +52,26 @@ POD_STEPS = {
 
 @dataclass(frozen=True, slots=True)
 class RunObservations:
-    """Holds the observations of one run, with W windows and N app nodes.
+    """Holds the observations of one run. The shapes of arrays count W windows and N app nodes."""
 
-    Args:
-        shape: how the nodes shared their CPU.
-        cap_cores: the CPU cap of a node.
-        calibrated_cores: the CPU use from which the cap was set; NaN if the history lacks it.
-        shipped_per_s: (W,) the log lines that reached the broker.
-        cores, logger_cores: (W, N) the CPU use of each node, and of its loggers alone.
-        throttled_ratio: (W, N) the share of scheduler periods in which the node was throttled.
-        pods: (W, N) the pods that had containers on the node.
-        is_full, is_calm: (W, N) the node's state.
-        renewal_gaps_s: the times between two lease renewals of starved kubelets.
-        latencies_ms: the latencies, by their name in `Costs`, such as "starved_read".
-        pod_steps_s: the durations of each of the `POD_STEPS`.
-    """
-
-    shape: Shape
+    shape: Shape  # These are the experiment's settings for the nodes' CPU limits and weights.
     cap_cores: float
-    calibrated_cores: float
-    shipped_per_s: Floats
-    cores: Floats
-    logger_cores: Floats
-    throttled_ratio: Floats
-    pods: Floats
-    is_full: Mask
-    is_calm: Mask
-    renewal_gaps_s: Floats
-    latencies_ms: Mapping[str, Floats]
-    pod_steps_s: Mapping[str, Floats]
+    calibrated_cores: float  # The cap was set from this CPU use. It is NaN if the history lacks it.
+    shipped_per_s: Floats  # (W,) log lines that reached the broker
+    cores: Floats  # (W, N) CPU use of each node
+    logger_cores: Floats  # (W, N) CPU use of its loggers alone
+    throttled_ratio: Floats  # (W, N) share of scheduler periods in which the node was throttled
+    pods: Floats  # (W, N) pods that had containers on the node
+    is_full: Mask  # (W, N)
+    is_calm: Mask  # (W, N)
+    renewal_gaps_s: Floats  # Starved kubelets left these times between two lease renewals.
+    latencies_ms: Mapping[str, Floats]  # The keys are names from `Costs`, such as "starved_read".
+    pod_steps_s: Mapping[str, Floats]  # The keys are those of `POD_STEPS`.
+
+    @property
+    def weighted_cap_cores(self) -> float:
+        """Return the cap, scaled so that kubelet and runtime get `system_share` of the result."""
+        return self.cap_cores * system_share_factor(self.shape)
 
 
 def read_observations(folder: Path) -> RunObservations:
@@ -98,11 +91,14 @@ def read_observations(folder: Path) -> RunObservations:
     caps = history.sizing.caps
     if caps is None:
         raise Refused(what, "its nodes had no caps", "name runs with shape.capped")
-    calibrated_cores = _calibrated_cores(history)
 
     steady_begin_s, steady_end_s = steady
     begin_s = max(steady_begin_s + SKIPPED_STARTUP_S, history.sized_at_s(steady_end_s))
-    windows = TimeWindows(history, begin_s)
+    return _observe(TimeWindows(history, begin_s), caps.app_cap_cores, folder)
+
+
+def _observe(windows: TimeWindows, cap_cores: float, folder: Path) -> RunObservations:
+    history = windows.history
     throttled = windows.means_per_node("node_throttled_ratio")
     logger_cores = windows.means_per_node("sidecar_cpu_cores")
     shipped_per_s = windows.means("shipped_lines_per_s", "logs")
@@ -112,28 +108,35 @@ def read_observations(folder: Path) -> RunObservations:
     creates_pods = (windows.means("pods_pending", "lab") > 0)[:, None]
     is_shipping = (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None]
     is_at_cap = throttled >= FULL_THROTTLED_RATIO
+    is_below_cap = throttled < CALM_THROTTLED_RATIO
 
-    has_busy_loggers = logger_cores >= BUSY_LOGGERS_CAP_SHARE * caps.app_cap_cores
+    has_busy_loggers = logger_cores >= BUSY_LOGGERS_CAP_SHARE * cap_cores
     has_backlog = windows.means_per_node("log_backlog_bytes") >= BUSY_BACKLOG_BYTES
+    is_kubelet_starved = is_at_cap & has_busy_loggers & has_backlog
+
+    pages = windows.assign(_read_page_latencies(folder))
+    full_ms = _latencies_ms(windows, pages, is_at_cap)
+    calm_ms = _latencies_ms(windows, pages, is_below_cap)
 
     return RunObservations(
-        cap_cores=caps.app_cap_cores,
-        calibrated_cores=calibrated_cores,
+        cap_cores=cap_cores,
+        calibrated_cores=_calibrated_cores(history),
         shipped_per_s=shipped_per_s,
         cores=windows.means_per_node("node_cpu_cores"),
         logger_cores=logger_cores,
         throttled_ratio=throttled,
         pods=windows.pods_per_node(),
         is_full=is_at_cap & ~creates_pods,
-        is_calm=(throttled < CALM_THROTTLED_RATIO) & ~creates_pods & is_shipping,
-        renewal_gaps_s=_renewal_gaps_s(windows, is_at_cap & has_busy_loggers & has_backlog),
-        latencies_ms=_latencies_by_node_state(windows, folder, throttled),
+        is_calm=is_below_cap & ~creates_pods & is_shipping,
+        renewal_gaps_s=_renewal_gaps_s(windows, is_kubelet_starved),
+        latencies_ms={f"starved_{name}": values for name, values in full_ms.items()} | calm_ms,
         pod_steps_s=_pod_step_durations_s(history),
         shape=Shape.model_validate(history.header["experiment"]["shape"]),
     )
 
 
 def _calibrated_cores(history: History) -> float:
+    """Return the CPU use from which the lab set a node's cap, or NaN if the history lacks it."""
     # Older runs have the figure in their settings.
     settings = history.prepared_settings or history.header["settings"]
     use_cores = (settings.get("calibration") or {}).get("use_cores")
@@ -146,46 +149,45 @@ def _calibrated_cores(history: History) -> float:
 
 def _renewal_gaps_s(windows: TimeWindows, is_starved: Mask) -> Floats:
     """Return the times between two renewals of a node that `is_starved` half way between them."""
-    gaps_s = [np.zeros(0)]  # np.concatenate refuses an empty list.
+    gaps_s = []
     for column, node in enumerate(windows.nodes):
-        # Each sample says how long ago the last renewal was, so several show the same one.
-        samples = windows.samples("lease_gap_s", node)
-        renewed_s = np.sort(samples.at_s - samples.values)
-        renewed_s = renewed_s[np.diff(renewed_s, prepend=-np.inf) > RENEWAL_GAP_S_MIN]
-
-        middles_s = (renewed_s[1:] + renewed_s[:-1]) / 2
-        positions = (middles_s - windows.begin_s) / WINDOW_S
-        middle_windows = np.clip(positions.astype(np.int64), 0, windows.count - 1)
-        is_wanted = is_starved[middle_windows, column] & (positions >= 0)
-        gaps_s.append(np.diff(renewed_s)[is_wanted])
-    return np.concatenate(gaps_s)
+        for earlier_s, later_s in pairwise(_renewal_times_s(windows, node)):
+            middle_s = (earlier_s + later_s) / 2
+            if middle_s >= windows.begin_s and is_starved[windows.index_at(middle_s), column]:
+                gaps_s.append(later_s - earlier_s)
+    return np.array(gaps_s)
 
 
-def _latencies_by_node_state(
-    windows: TimeWindows, folder: Path, throttled: Floats
+def _renewal_times_s(windows: TimeWindows, node: str) -> Floats:
+    """Return when the node renewed its lease.
+
+    A sample says how long ago the last renewal was, so several samples can show the same one. The
+    values 0.5, 1.5 and 0.3 at the seconds 10, 11 and 12 mean renewals at 9.5 and 11.7.
+    """
+    samples = windows.samples("lease_gap_s", node)
+    renewed_at_s = np.sort(samples.at_s - samples.values)
+    is_new = np.diff(renewed_at_s, prepend=-np.inf) > RENEWAL_GAP_S_MIN
+    return np.asarray(renewed_at_s[is_new])
+
+
+def _latencies_ms(
+    windows: TimeWindows, pages: WindowedSamples, is_wanted: Mask
 ) -> dict[str, Floats]:
-    """Return the latencies of reads, pages and calls to the runtime, on full and on calm nodes."""
+    """Return the latencies of reads, pages and calls to the runtime, on the (W, N) wanted nodes."""
+    # A read or a page does not say which node served it, so all nodes must be wanted.
+    are_all_wanted = np.asarray(is_wanted.all(axis=1))
     are_servers_fast = windows.means("consul_read_ms", "servers") <= SERVERS_SLOW_MS
-    calls_by_node = [windows.samples("cri_latency_ms", node) for node in windows.nodes]
     reads = windows.samples("agent_read_ms", "agents")
-    pages = windows.assign(_read_page_latencies(folder))
 
-    # In `Costs`, a latency on a full node has the prefix "starved_", and on a calm node none.
-    states = {"starved_": throttled >= FULL_THROTTLED_RATIO, "": throttled < CALM_THROTTLED_RATIO}
-    latencies_ms = {}
-    for prefix, is_in_state in states.items():
-        # A read or a page does not say which node served it, so all nodes must be in the state.
-        all_in_state = np.asarray(is_in_state.all(axis=1))
-        shows_agents = all_in_state & are_servers_fast
-        latencies_ms[f"{prefix}read"] = reads.values[shows_agents[reads.windows]]
-        latencies_ms[f"{prefix}page"] = pages.values[all_in_state[pages.windows]]
-
-        calls_ms = [
-            calls.values[is_in_state[calls.windows, column]]
-            for column, calls in enumerate(calls_by_node)
-        ]
-        latencies_ms[f"{prefix}cri"] = np.concatenate(calls_ms)
-    return latencies_ms
+    calls_ms = [
+        windows.samples("cri_latency_ms", node).values_in(is_wanted[:, column])
+        for column, node in enumerate(windows.nodes)
+    ]
+    return {
+        "read": reads.values_in(are_all_wanted & are_servers_fast),
+        "page": pages.values_in(are_all_wanted),
+        "cri": np.concatenate(calls_ms),
+    }
 
 
 def _read_page_latencies(folder: Path) -> list[tuple[float, float]]:

@@ -9,18 +9,38 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.sim.chain.parameters import Costs
-from lab.sim.fit.equations import Estimate
 
 BUILTIN_CALIBRATION = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
 PER_POD_CALIBRATION = BUILTIN_CALIBRATION.with_name("calibration-per-pod.json")
 """This one is for experiments in which each pod has its own Consul service. It is a separate file
 so that stored experiments with a shared service keep their results."""
 USER_CALIBRATION_FILE = "simulator-calibration.json"
+
+OBSERVATIONS_MIN = 20
+"""A cost is fitted only if there are at least this many values."""
+Z_95 = 1.96
+"""A 95 % interval reaches this many standard errors to each side."""
+
+
+@dataclass(frozen=True, slots=True)
+class Estimate:
+    """Holds one fitted cost, with its 95 % interval from `low` to `high`."""
+
+    value: float
+    low: float
+    high: float
+    seen: bool  # If False, the runs hardly determine the value, and it is mostly the default.
+    n: int  # This is the number of observations.
+
+    @classmethod
+    def within_factor(cls, value: float, factor: float, *, seen: bool, n: int) -> Self:
+        """Return an estimate whose interval is relative: 6 within a factor of 2 is 3 to 12."""
+        return cls(value, value / factor, value * factor, seen, n)
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,17 +53,11 @@ class FittedRun:
 
 @dataclass(frozen=True, slots=True)
 class SimulatorFit:
-    """Holds the result of a fit.
+    """Holds the result of a fit."""
 
-    Args:
-        parameters: the estimates, by the name of their field in `Costs`.
-        runs: the runs that went into the fit.
-        made_with: the versions of the lab and its libraries, such as {"numpy": "2.4.6"}.
-    """
-
-    parameters: Mapping[str, Estimate]
+    parameters: Mapping[str, Estimate]  # The keys are fields of `Costs`.
     runs: Sequence[FittedRun]
-    made_with: Mapping[str, str]
+    made_with: Mapping[str, str]  # These are versions, such as {"numpy": "2.4.6"}.
 
     def costs(self) -> Costs:
         """Return the fitted costs. Those without an estimate keep their defaults."""

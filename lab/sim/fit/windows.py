@@ -1,7 +1,9 @@
 """Divides a run into windows of a few seconds, so that its series can be compared.
 
-The lab samples each series at its own rate. As means over the same windows, they line up. In the
-shapes of arrays, W is the number of windows, and N that of app nodes. An unknown value is NaN.
+The lab samples each series at its own rate. As means over the same windows, they line up: if
+the windows begin at second 20, all samples from 26 to just before 32 make up window 1.
+
+In the shapes of arrays, W is the number of windows, and N that of app nodes. NaN means unknown.
 """
 
 from collections import deque
@@ -27,6 +29,10 @@ class WindowedSamples(NamedTuple):
     values: Floats
     windows: NDArray[np.int64]
 
+    def values_in(self, is_wanted: Mask) -> Floats:
+        """Return the values that lie in the (W,) wanted windows."""
+        return np.asarray(self.values[is_wanted[self.windows]])
+
 
 class TimeWindows:
     """Covers a run from `begin_s` on with `count` whole windows."""
@@ -38,6 +44,10 @@ class TimeWindows:
 
         pod_events = history.events_of("pod")
         self.nodes = sorted({event["node"] for event in pod_events if event.get("node")})
+
+    def index_at(self, at_s: float) -> int:
+        """Return the window of a time from `begin_s` on. The last also takes any later time."""
+        return min(int((at_s - self.begin_s) / WINDOW_S), self.count - 1)
 
     def assign(self, timed_values: Sequence[tuple[float, float]]) -> WindowedSamples:
         """Find the window of each (time, value), and drop those that are in none."""

@@ -6,11 +6,11 @@ to random members, and through an occasional exchange of complete lists, the *pu
 
 The files use these words:
 
-* A *name* is the number of a process. Every process that ever starts gets a new one.
+* A *member* is one process, identified by a number that is never reused.
 * A *view* is what one member believes about another, the *subject*: a state and an incarnation.
 * The *incarnation* is a version number, which only the subject raises, to refute an accusation.
 * A *blocked* member gets no CPU. It sends and reads nothing, but its timers keep running.
-* A *thinned* pool simulates only one name of every k (thinned.py).
+* A *thinned* pool simulates only one member of every k (thinned.py).
 
 All state is in the arrays of state.py, and Numba compiles the functions that change them. Start
 reading at pool.py, and continue with loop.py.

@@ -1,13 +1,13 @@
-"""Implements the broadcast queue, which holds the news that a member still has to pass on.
+"""Implements memberlist's broadcast queue, which holds the news that a member has to pass on.
 
 A queue has at most one message about each other member, the message's *subject*. Messages that were
-sent least often go first, then long ones before short ones, then newer ones. An alive message is
-*long*, and all others are *short*. A message is deleted once it has been sent often enough.
+sent least often go first, then *long* ones (alive) before *short* ones (suspect, dead, left), then
+newer ones. A message is deleted once it has been sent often enough.
 
-To find the next message without a search, the queue consists of doubly linked lists: one of long
-and one of short messages for each number of transmissions, each with the newest message first. Two
-bit masks in the member's record say which lists are not empty. The messages of all members are
-entries of one array. A *ref* is an entry's index plus one, so that 0 can mean none.
+To find the next message without a search, a queue consists of doubly linked lists, each with its
+newest message first. `queue_lists[member, 2, LONG]` has the alive messages that were sent twice,
+and bit 2 of the member's `long_lists` says that this list is not empty. The messages of all members
+are entries of `pool.broadcasts`, and link to each other by index.
 
 Source: memberlist queue.go at 1b4c746. Before PR #167 (2019-01-03), messages that were sent equally
 often had no stated order. The model uses the same order for those versions.
@@ -20,16 +20,14 @@ from lab.sim.constants import (
     COMPOUND_MESSAGE_BYTES,
     COMPOUND_MESSAGES_MAX,
 )
-from lab.sim.gossip import packet
+from lab.sim.gossip.packet import append_message
 from lab.sim.gossip.rng import random_fraction
-from lab.sim.gossip.state import ALIVE, NONE, TRANSMISSIONS, PoolArrays
+from lab.sim.gossip.state import ALIVE, NO_ENTRY, NONE, PoolArrays
 
 TRANSMISSIONS_MAX = 32
 """A message is sent 4 x ceil(log10(n + 1)) times, so this is enough for 10^8 members."""
 LONG, SHORT = range(2)
-FIRST, LAST, LAST_INSERTED = range(3)
-QUEUE_ENDS_SHAPE = (TRANSMISSIONS_MAX + 1, 2, 3)
-"""`queue_ends[member, 2, LONG, FIRST]` is the newest alive message that the member sent twice."""
+QUEUE_LISTS_SHAPE = (TRANSMISSIONS_MAX + 1, 2)
 
 BLOCK_SIZE = 16
 """A member takes entries of the shared array in blocks of this size (512 bytes), and reuses free
@@ -42,45 +40,41 @@ def enqueue(
 ) -> None:
     """Add a message to the member's queue, in place of an older one about the same subject."""
     pair = pool.pairs[member, subject]
-    if pair.message_ref:
-        index = pair.message_ref - 1
-        _unlink(pool, member, index)
+    if pair.broadcast_index == NO_ENTRY:
+        pair.broadcast_index = _allocate_entry(pool, member)
     else:
-        index = _allocate_entry(pool, member)
-        pair.message_ref = index + 1
+        _unlink(pool, member, pair.broadcast_index)
 
     process = pool.members[member]
     process.last_message_number += 1
 
-    message = pool.broadcasts[index]
+    message = pool.broadcasts[pair.broadcast_index]
     message.number = process.last_message_number
     message.subject = subject
     message.kind = kind
     message.incarnation = incarnation
     message.accuser = accuser
-    _link(pool, member, index, times_sent=0)
+    _link(pool, member, pair.broadcast_index, times_sent=0)
 
 
 @compiled
 def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> int:
-    """Append queued messages to the packet in the buffer `slot`. Return the bytes that they take.
+    """Append queued messages to the packet that is being built in `slot`. Return their bytes.
 
     A large pool simulates only one member in `scale` (thinned.py). Each queued message then stands
     for `scale` - 1 unsimulated ones, and those that would go first also take room in the packet.
     """
     process = pool.members[member]
     queued = process.queue_length
-    transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
-    unsimulated_per_name = pool.settings[0].scale - 1
+    transmissions = pool.by_list_length[process.list_length].transmissions
     # A simulated message has a random place among those that it stands for.
-    jitter = random_fraction(pool) if unsimulated_per_name > 0 and queued > 0 else 0.0
+    jitter = random_fraction(pool) if pool.scale > 1 and queued > 0 else 0.0
 
-    first_row = pool.packet_rows[slot]
-    taken = 0
+    packed = 0
     times_sent = 0
     used_bytes = 0
     unsimulated_bytes = 0.0
-    while taken < queued and first_row + taken < COMPOUND_MESSAGES_MAX:
+    while packed < queued and pool.packet_rows[slot] < COMPOUND_MESSAGES_MAX:
         free_bytes = room_bytes - used_bytes - int(unsimulated_bytes) - COMPOUND_MESSAGE_BYTES
         index = _next_fitting_message(pool, member, times_sent, free_bytes)
         if index == NONE:
@@ -91,22 +85,25 @@ def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> in
         content_bytes = ALIVE_BYTES if message.kind == ALIVE else ACCUSATION_BYTES
         size_bytes = content_bytes + COMPOUND_MESSAGE_BYTES
 
-        # The unsimulated messages ahead grow with this one's position. But only those that were
-        # sent less often go first, so a new message has few ahead of it.
+        # With a scale of 10, about 9 x 2 unsimulated messages go before the one in position 2. But
+        # only those that were sent less often can go first, so a new message has few ahead of it.
         sent_less_often = queued * (times_sent + jitter) / transmissions
-        position = min(taken + jitter, sent_less_often)
-        unsimulated_bytes = max(unsimulated_bytes, size_bytes * unsimulated_per_name * position)
+        position = min(packed + jitter, sent_less_often)
+        unsimulated_bytes = max(unsimulated_bytes, size_bytes * (pool.scale - 1) * position)
         if used_bytes + unsimulated_bytes + size_bytes > room_bytes:
             break
 
-        # The message stays out of the queue until the packet is full, so it is not taken twice.
-        _copy_into_packet(pool, index, slot, first_row + taken)
+        # The message stays out of the queue until the packet is full, so it is not packed twice.
         _unlink(pool, member, index)
-        taken += 1
+        append_message(
+            pool, slot, message.kind, message.subject, message.incarnation, message.accuser
+        )
+        pool.packed_broadcasts[packed] = index
+        packed += 1
         used_bytes += size_bytes
 
-    pool.packet_rows[slot] = first_row + taken
-    _requeue_sent_messages(pool, member, slot, first_row)
+    for number in range(packed):
+        _requeue_or_delete(pool, member, pool.packed_broadcasts[number], transmissions)
     return int(min(room_bytes, used_bytes + unsimulated_bytes))
 
 
@@ -124,56 +121,44 @@ def _next_fitting_message(
     while nonempty_lists >> times_sent:  # A list of this or a higher count has messages.
         bit = 1 << times_sent
         if process.long_lists & bit and free_bytes >= ALIVE_BYTES:
-            return int(pool.queue_ends[member, times_sent, LONG, FIRST])
+            return int(pool.queue_lists[member, times_sent, LONG].first)
         if process.short_lists & bit:
-            return int(pool.queue_ends[member, times_sent, SHORT, FIRST])
+            return int(pool.queue_lists[member, times_sent, SHORT].first)
         times_sent += 1
     return NONE
 
 
 @compiled
-def _copy_into_packet(pool: PoolArrays, index: int, slot: int, row: int) -> None:
+def _requeue_or_delete(pool: PoolArrays, member: int, index: int, transmissions: int) -> None:
+    """Put a message that was just sent back into the queue, unless that was its last time."""
     message = pool.broadcasts[index]
-    columns = pool.packets[slot, row]
-    columns[packet.KIND] = message.kind
-    columns[packet.SUBJECT] = message.subject
-    columns[packet.INCARNATION] = message.incarnation
-    columns[packet.ACCUSER] = message.accuser
-    columns[packet.TIMES_SENT] = message.times_sent
-    columns[packet.BROADCAST_INDEX] = index
-
-
-@compiled
-def _requeue_sent_messages(pool: PoolArrays, member: int, slot: int, first_row: int) -> None:
-    process = pool.members[member]
-    transmissions = pool.by_pool_size[process.list_length, TRANSMISSIONS]
-
-    for row in range(first_row, pool.packet_rows[slot]):
-        index = pool.packets[slot, row, packet.BROADCAST_INDEX]
-        times_sent = pool.packets[slot, row, packet.TIMES_SENT] + 1
-        if times_sent < transmissions:
-            _link(pool, member, index, times_sent)
-        else:
-            subject = pool.packets[slot, row, packet.SUBJECT]
-            pool.pairs[member, subject].message_ref = 0
-            pool.broadcasts[index].next = process.free_message_ref
-            process.free_message_ref = index + 1
+    if message.times_sent + 1 < transmissions:
+        _link(pool, member, index, message.times_sent + 1)
+    else:
+        pool.pairs[member, message.subject].broadcast_index = NO_ENTRY
+        _free_entry(pool, member, index)
 
 
 @compiled
 def _allocate_entry(pool: PoolArrays, member: int) -> int:
-    """Take an entry from the member's free ones, which `next` chains by ref. Return its index."""
+    """Take one of the member's free entries of `pool.broadcasts`, and return its index."""
     process = pool.members[member]
-    if not process.free_message_ref:
-        first = pool.usage[0].broadcasts
-        pool.usage[0].broadcasts += BLOCK_SIZE
-        for index in range(first + BLOCK_SIZE - 1, first - 1, -1):
-            pool.broadcasts[index].next = process.free_message_ref
-            process.free_message_ref = index + 1
+    if process.first_free_broadcast == NONE:
+        usage = pool.usage[0]
+        usage.broadcasts += BLOCK_SIZE
+        for from_end in range(1, BLOCK_SIZE + 1):
+            _free_entry(pool, member, usage.broadcasts - from_end)
 
-    index = process.free_message_ref - 1
-    process.free_message_ref = pool.broadcasts[index].next
+    index = process.first_free_broadcast
+    process.first_free_broadcast = pool.broadcasts[index].next
     return int(index)
+
+
+@compiled
+def _free_entry(pool: PoolArrays, member: int, index: int) -> None:
+    process = pool.members[member]
+    pool.broadcasts[index].next = process.first_free_broadcast
+    process.first_free_broadcast = index
 
 
 @compiled
@@ -182,27 +167,28 @@ def _link(pool: PoolArrays, member: int, index: int, times_sent: int) -> None:
     process = pool.members[member]
     message = pool.broadcasts[index]
     is_long = message.kind == ALIVE
-    ends = pool.queue_ends[member, times_sent, LONG if is_long else SHORT]
+    queue = pool.queue_lists[member, times_sent, LONG if is_long else SHORT]
 
-    # The messages of one packet end up side by side, so the search starts at the last insertion.
-    newer = ends[LAST_INSERTED]
+    # Find the two neighbours. The messages of one packet end up side by side, so the search starts
+    # at the last insertion, and goes first towards newer messages and then towards older ones.
+    newer = queue.last_inserted
     while newer != NONE and pool.broadcasts[newer].number < message.number:
         newer = pool.broadcasts[newer].previous
-    older = ends[FIRST] if newer == NONE else pool.broadcasts[newer].next
+    older = queue.first if newer == NONE else pool.broadcasts[newer].next
     while older != NONE and pool.broadcasts[older].number > message.number:
         newer = older
         older = pool.broadcasts[older].next
 
-    ends[LAST_INSERTED] = index
+    queue.last_inserted = index
     message.times_sent = times_sent
     message.previous = newer
     message.next = older
     if newer == NONE:
-        ends[FIRST] = index
+        queue.first = index
     else:
         pool.broadcasts[newer].next = index
     if older == NONE:
-        ends[LAST] = index
+        queue.last = index
     else:
         pool.broadcasts[older].previous = index
 
@@ -219,20 +205,20 @@ def _unlink(pool: PoolArrays, member: int, index: int) -> None:
     process = pool.members[member]
     message = pool.broadcasts[index]
     is_long = message.kind == ALIVE
-    ends = pool.queue_ends[member, message.times_sent, LONG if is_long else SHORT]
+    queue = pool.queue_lists[member, message.times_sent, LONG if is_long else SHORT]
 
     if message.previous == NONE:
-        ends[FIRST] = message.next
+        queue.first = message.next
     else:
         pool.broadcasts[message.previous].next = message.next
     if message.next == NONE:
-        ends[LAST] = message.previous
+        queue.last = message.previous
     else:
         pool.broadcasts[message.next].previous = message.previous
-    if ends[LAST_INSERTED] == index:
-        ends[LAST_INSERTED] = message.previous if message.next == NONE else message.next
+    if queue.last_inserted == index:
+        queue.last_inserted = message.previous if message.next == NONE else message.next
 
-    if ends[FIRST] == NONE:
+    if queue.first == NONE:
         if is_long:
             process.long_lists &= ~(1 << message.times_sent)
         else:

@@ -16,12 +16,12 @@ from lab.sim.constants import NO_PUSH_PULL_LIMIT, PUSH_PULL_ENTRY_US
 from lab.sim.gossip.network import keys_match
 from lab.sim.gossip.rng import random_below, random_fraction
 from lab.sim.gossip.rules import merge_remote_view
-from lab.sim.gossip.state import ALIVE, DEAD, NONE, PUSH_PULL_MS, PoolArrays
-from lab.sim.gossip.views import DRAWS_PER_NAME, random_listed_name, state_of
-from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, member_timer, set_timer
+from lab.sim.gossip.state import ALIVE, DEAD, NONE, PoolArrays
+from lab.sim.gossip.views import DRAWS_PER_MEMBER, random_listed_member, state_of
+from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, set_member_timer
 
 FAILED_MEMBER_DRAWS_MAX = 64
-"""The search for a failed member draws this many names before it goes through all of them."""
+"""The search for a failed member draws this many members before it goes through all of them."""
 
 
 @compiled
@@ -33,35 +33,33 @@ def join_pool(pool: PoolArrays, member: int) -> None:
     process = pool.members[member]
     if process.joins_through != NONE and not process.blocked:
         # All the newcomers that this one stands for join at the same time.
-        _exchange_lists(pool, member, process.joins_through, clients=pool.settings[0].scale)
+        _exchange_lists(pool, member, process.joins_through, clients=pool.scale)
 
 
 @compiled
 def handle_push_pull_timer(pool: PoolArrays, member: int) -> None:
-    """Make the member's regular push/pull, and schedule the next one.
-
-    If the partner is blocked for a short time, it becomes the `awaited_partner`, and the timer is
-    set to when it wakes up. The member waits only once, even if the partner is blocked again.
-    """
+    """Make the member's regular push/pull, and schedule the next one."""
     process = pool.members[member]
     if process.blocked:
-        process.push_pull_kept = True  # `unblock_member` calls this function again.
+        process.has_missed_push_pull = True  # `unblock_member` calls this function again.
         return
 
-    timer = member_timer(pool, PUSH_PULL_TIMER, member)
-    partner = process.awaited_partner
-    process.awaited_partner = NONE
-    if partner == NONE:
+    if process.awaited_partner != NONE:
+        # The member waits only once, even if the partner is blocked again by now.
+        partner = process.awaited_partner
+        process.awaited_partner = NONE
+    else:
         partner = _choose_partner(pool, member)
         if partner != NONE and _wakes_before_timeout(pool, partner):
             process.awaited_partner = partner
-            set_timer(pool, timer, pool.members[partner].blocked_until_ms + 1)
+            awake_ms = pool.members[partner].blocked_until_ms + 1
+            set_member_timer(pool, PUSH_PULL_TIMER, member, awake_ms)
             return
 
     if partner != NONE:
         _exchange_lists(pool, member, partner, clients=1)
-    interval_ms = pool.by_pool_size[process.list_length, PUSH_PULL_MS]
-    set_timer(pool, timer, pool.clock[0].now_ms + interval_ms)
+    interval_ms = pool.by_list_length[process.list_length].push_pull_ms
+    set_member_timer(pool, PUSH_PULL_TIMER, member, pool.clock[0].now_ms + interval_ms)
 
 
 @compiled
@@ -72,8 +70,7 @@ def handle_reconnect_timer(pool: PoolArrays, member: int) -> None:
     if knows_only_itself:
         join_pool(pool, member)
 
-    timer = member_timer(pool, RECONNECT_TIMER, member)
-    set_timer(pool, timer, pool.clock[0].now_ms + pool.settings[0].reconnect_ms)
+    set_member_timer(pool, RECONNECT_TIMER, member, pool.clock[0].now_ms + pool.timing.reconnect_ms)
     if process.serf_failed == 0 or process.blocked:
         return
 
@@ -84,8 +81,9 @@ def handle_reconnect_timer(pool: PoolArrays, member: int) -> None:
 
 @compiled
 def _choose_partner(pool: PoolArrays, member: int) -> int:
-    for _ in range(DRAWS_PER_NAME * pool.members[member].list_length):
-        candidate = random_listed_name(pool, member)
+    """Return a random other member that seems alive, or NONE if the draws find none."""
+    for _ in range(DRAWS_PER_MEMBER * pool.members[member].list_length):
+        candidate = random_listed_member(pool, member)
         if candidate != member and state_of(pool, member, candidate) == ALIVE:
             return candidate
     return NONE
@@ -93,9 +91,10 @@ def _choose_partner(pool: PoolArrays, member: int) -> int:
 
 @compiled
 def _wakes_before_timeout(pool: PoolArrays, partner: int) -> bool:
+    """Return whether the partner is blocked, but so briefly that a TCP connection would wait."""
     process = pool.members[partner]
     wait_ms = process.blocked_until_ms + 1 - pool.clock[0].now_ms
-    return bool(process.running and process.blocked and wait_ms <= pool.settings[0].tcp_timeout_ms)
+    return bool(process.running and process.blocked and wait_ms <= pool.timing.tcp_timeout_ms)
 
 
 @compiled
@@ -110,13 +109,13 @@ def _exchange_lists(pool: PoolArrays, member: int, partner: int, clients: int) -
     if not server.running or server.blocked or not keys_match(pool, member, partner):
         return
 
-    settings = pool.settings[0]
+    # For example, two lists of 1,000 members take 40 ms.
     now_ms = pool.clock[0].now_ms
-    entries = settings.scale * (client.list_length + server.list_length)
+    entries = pool.scale * (client.list_length + server.list_length)
     duration_ms = max(1, entries * PUSH_PULL_ENTRY_US // 1000)
     wait_ms = max(0, server.serving_until_ms - now_ms)
     exchanges_ahead = wait_ms // duration_ms
-    if settings.push_pulls_max != NO_PUSH_PULL_LIMIT and exchanges_ahead >= settings.push_pulls_max:
+    if pool.push_pulls_max != NO_PUSH_PULL_LIMIT and exchanges_ahead >= pool.push_pulls_max:
         return
 
     server.serving_until_ms = now_ms + wait_ms + clients * duration_ms
@@ -127,30 +126,30 @@ def _exchange_lists(pool: PoolArrays, member: int, partner: int, clients: int) -
 @compiled
 def _merge_lists(pool: PoolArrays, member: int, partner: int) -> None:
     # Merging changes the lists, so both are copied first.
-    pushed_names = pool.member_lists[member, : pool.members[member].list_length].copy()
-    pulled_names = pool.member_lists[partner, : pool.members[partner].list_length].copy()
-    pushed_views = pool.views[member][pushed_names]
-    pulled_views = pool.views[partner][pulled_names]
+    pushed_members = pool.member_lists[member, : pool.members[member].list_length].copy()
+    pulled_members = pool.member_lists[partner, : pool.members[partner].list_length].copy()
+    pushed_views = pool.views[member][pushed_members]
+    pulled_views = pool.views[partner][pulled_members]
 
-    for position in range(len(pushed_names)):
-        merge_remote_view(pool, partner, pushed_names[position], pushed_views[position])
-    for position in range(len(pulled_names)):
-        merge_remote_view(pool, member, pulled_names[position], pulled_views[position])
+    for position in range(len(pushed_members)):
+        merge_remote_view(pool, partner, pushed_members[position], pushed_views[position])
+    for position in range(len(pulled_members)):
+        merge_remote_view(pool, member, pulled_members[position], pulled_views[position])
 
 
 @compiled
 def _random_failed_member(pool: PoolArrays, member: int) -> int:
-    """Return a random name that the member's serf lists as failed. There must be at least one."""
+    """Return a random member that this one's serf lists as failed. There must be at least one."""
     for _ in range(FAILED_MEMBER_DRAWS_MAX):
         subject = random_below(pool, len(pool.members))
         if pool.pairs[member, subject].serf_state == DEAD:
             return subject
 
-    # Few names have failed, so draw a rank among them, and walk to the name with that rank.
-    rank = random_below(pool, pool.members[member].serf_failed)
-    subject = -1
-    for _ in range(rank + 1):
-        subject += 1
-        while pool.pairs[member, subject].serf_state != DEAD:
-            subject += 1
-    return subject
+    # Few members have failed, so go through all, and skip a random number of the failed ones.
+    to_skip = random_below(pool, pool.members[member].serf_failed)
+    for subject in range(len(pool.members)):
+        if pool.pairs[member, subject].serf_state == DEAD:
+            if to_skip == 0:
+                return subject
+            to_skip -= 1
+    return NONE

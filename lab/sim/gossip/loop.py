@@ -11,7 +11,7 @@ a member, which then gets no CPU, so that the packets for it pile up in its sock
 
 from lab.sim.compiled import compiled, compiled_entry_point
 from lab.sim.constants import MESSAGES_PER_MS
-from lab.sim.gossip import exchange, packet, probe, rounds, script, wheel
+from lab.sim.gossip import answers, exchange, packet, probe, rounds, script, wheel
 from lab.sim.gossip.network import SOCKET_ROWS_MAX
 from lab.sim.gossip.rules import expire_suspicion, handle_message
 from lab.sim.gossip.state import NONE, PoolArrays
@@ -44,7 +44,7 @@ def _fire_timers(pool: PoolArrays) -> None:
         if number >= first_suspicion_timer:
             expire_suspicion(pool, number - first_suspicion_timer)
         else:
-            kind, member = divmod(number, member_count)  # This reverses `wheel.member_timer`.
+            kind, member = divmod(number, member_count)  # See `wheel.set_member_timer`.
             if pool.members[member].running:
                 _fire_member_timer(pool, kind, member)
         number = wheel.pop_due_timer(pool)
@@ -61,21 +61,21 @@ def _fire_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
     elif kind == wheel.UNBLOCK_TIMER:
         script.unblock_member(pool, member)
     else:
-        probe.handle_nack_timer(pool, member, kind - wheel.FIRST_NACK_TIMER)
+        answers.handle_nack_timer(pool, member, kind - wheel.NACK_TIMER)
 
 
 @compiled
 def _fire_tickers(pool: PoolArrays) -> None:
     now_ms = pool.clock[0].now_ms
-    settings = pool.settings[0]
 
-    phase_ms = now_ms % settings.probe_interval_ms
+    # `probe_order` has the members sorted by phase, and `probe_starts` says where a phase begins.
+    phase_ms = now_ms % pool.timing.probe_interval_ms
     for position in range(pool.probe_starts[phase_ms], pool.probe_starts[phase_ms + 1]):
         member = pool.probe_order[position]
         if pool.members[member].running and not pool.members[member].leaving:
             probe.handle_probe_tick(pool, member)
 
-    phase_ms = now_ms % settings.gossip_interval_ms
+    phase_ms = now_ms % pool.timing.gossip_interval_ms
     for position in range(pool.gossip_starts[phase_ms], pool.gossip_starts[phase_ms + 1]):
         member = pool.gossip_order[position]
         if pool.members[member].running and pool.members[member].queue_length > 0:
@@ -84,6 +84,7 @@ def _fire_tickers(pool: PoolArrays) -> None:
 
 @compiled
 def _read_pending_sockets(pool: PoolArrays) -> None:
+    """Let the members in `pending_sockets` read, and keep only those with more to read in it."""
     usage = pool.usage[0]
     pending_at_start = usage.pending_sockets
 
@@ -117,21 +118,16 @@ def _read_socket(pool: PoolArrays, member: int) -> None:
         row = pool.sockets[member, process.socket_start]
         process.socket_start = (process.socket_start + 1) % SOCKET_ROWS_MAX
         process.socket_rows -= 1
-        process.socket_bytes -= row[packet.CHARGED_BYTES]
+        process.socket_bytes -= row.buffer_bytes
         process.has_unread = process.socket_rows > 0
 
-        kind = row[packet.KIND]
-        is_gossip = kind not in packet.HEAD_KINDS
-        if is_gossip:
-            # If only one member in `scale` is simulated, a message stands for that many.
-            messages_read += pool.settings[0].scale
-            incarnation = row[packet.INCARNATION]
-            accuser = row[packet.ACCUSER]
-            handle_message(pool, member, kind, row[packet.SUBJECT], incarnation, accuser)
-        else:
-            # The head becomes a packet of its own. Its gossip follows in the socket's next rows.
+        if row.kind in packet.HEAD_KINDS:
+            # A ping, ack or nack becomes a packet of its own. Its gossip is in the next rows.
             messages_read += 1
-            for column in range(packet.COLUMNS_COPIED):
-                pool.packets[packet.FIRST_SLOT, packet.HEAD, column] = row[column]
+            pool.packets[packet.FIRST_SLOT, packet.HEAD] = row
             pool.packet_rows[packet.FIRST_SLOT] = 1
-            probe.handle_probe_packet(pool, packet.FIRST_SLOT, member)
+            answers.handle_probe_packet(pool, packet.FIRST_SLOT, member)
+        else:
+            # If only one member in `scale` is simulated, a message stands for that many.
+            messages_read += pool.scale
+            handle_message(pool, member, row.kind, row.subject, row.incarnation, row.accuser)

@@ -5,7 +5,7 @@ head with the ping, ack or nack, if any, and then one row per message of gossip 
 
 A packet arrives in the millisecond in which it is sent. Usually the receiver reads it at once, and
 the code that sent it calls the receiver's handler. If the receiver is *blocked* (it gets no CPU) or
-has older packets to read, the rows wait in its socket, a ring buffer, until loop.py reads them.
+has older packets to read, the rows wait in its socket, a ring buffer, until it gets to read them.
 
 A packet is lost if the socket is full, if the receiver does not run, or if the receiver does not
 accept the sender's encryption key. Keys are small numbers, and `PLAINTEXT` counts as one of them.
@@ -15,8 +15,8 @@ Source: memberlist net.go packetListen and packetHandler.
 
 from lab.sim import constants
 from lab.sim.compiled import compiled
-from lab.sim.gossip import packet
 from lab.sim.gossip.broadcasts import fill_packet
+from lab.sim.gossip.packet import HEAD
 from lab.sim.gossip.rules import handle_message
 from lab.sim.gossip.state import NONE, PLAINTEXT, PoolArrays
 
@@ -33,7 +33,7 @@ def send_with_gossip(pool: PoolArrays, slot: int, target: int, head_bytes: int) 
 
     Source: memberlist net.go:802 sendMsg.
     """
-    sender = pool.packets[slot, packet.HEAD, packet.SENDER]
+    sender = pool.packets[slot, HEAD].sender
 
     room_bytes = constants.UDP_BUFFER_BYTES - constants.COMPOUND_HEADER_BYTES
     if pool.members[sender].key != PLAINTEXT:
@@ -51,7 +51,7 @@ def send_packet(pool: PoolArrays, slot: int, target: int, payload_bytes: int) ->
 
     If it does, the caller must let the target handle the packet.
     """
-    sender = pool.members[pool.packets[slot, packet.HEAD, packet.SENDER]]
+    sender = pool.members[pool.packets[slot, HEAD].sender]
     size_bytes = payload_bytes + constants.COMPOUND_HEADER_BYTES
     if sender.key != PLAINTEXT:
         size_bytes += constants.ENCRYPTION_BYTES
@@ -71,12 +71,9 @@ def send_packet(pool: PoolArrays, slot: int, target: int, payload_bytes: int) ->
 @compiled
 def handle_gossip(pool: PoolArrays, slot: int, member: int) -> None:
     """Let the member handle the messages that follow the packet's head, in their order."""
-    for row in range(packet.HEAD + 1, pool.packet_rows[slot]):
-        message = pool.packets[slot, row]
-        kind = message[packet.KIND]
-        subject = message[packet.SUBJECT]
-        incarnation = message[packet.INCARNATION]
-        handle_message(pool, member, kind, subject, incarnation, message[packet.ACCUSER])
+    for number in range(HEAD + 1, pool.packet_rows[slot]):
+        row = pool.packets[slot, number]
+        handle_message(pool, member, row.kind, row.subject, row.incarnation, row.accuser)
 
 
 @compiled
@@ -101,35 +98,34 @@ def keys_match(pool: PoolArrays, member: int, peer: int) -> bool:
 
 @compiled
 def _includes_key(accepted_keys: int, key: int) -> bool:
-    """Return whether the key is in a bit mask that has bit k set for each accepted key k."""
+    """Return whether the key is in a bit mask. For example, 0b101 includes the keys 0 and 2."""
     return bool((accepted_keys >> key) & 1)
 
 
 @compiled
-def _put_into_socket(pool: PoolArrays, slot: int, member: int, charged_bytes: int) -> None:
+def _put_into_socket(pool: PoolArrays, slot: int, member: int, buffer_bytes: int) -> None:
     """Copy the packet into the member's socket, or drop it if it does not fit.
 
-    `charged_bytes` is what the packet takes of the socket's buffer, with the kernel's overhead.
+    `buffer_bytes` is what the packet takes of the socket's buffer, with the kernel's overhead.
     """
     receiver = pool.members[member]
     rows = pool.packet_rows[slot]
-    if receiver.socket_bytes + charged_bytes > constants.SOCKET_BUFFER_BYTES:
+    if receiver.socket_bytes + buffer_bytes > constants.SOCKET_BUFFER_BYTES:
         return
     if receiver.socket_rows + rows > SOCKET_ROWS_MAX:
         return
 
-    has_head = pool.packets[slot, packet.HEAD, packet.KIND] != NONE
-    first_row = packet.HEAD if has_head else packet.HEAD + 1
+    has_head = pool.packets[slot, HEAD].kind != NONE
+    first_row = HEAD if has_head else HEAD + 1
     for row in range(first_row, rows):
         position = (receiver.socket_start + receiver.socket_rows) % SOCKET_ROWS_MAX
-        for column in range(packet.COLUMNS_COPIED):
-            pool.sockets[member, position, column] = pool.packets[slot, row, column]
+        pool.sockets[member, position] = pool.packets[slot, row]
+        receiver.socket_rows += 1
 
         # The packet takes its bytes of the buffer until its last row is read.
         is_last = row == rows - 1
-        pool.sockets[member, position, packet.CHARGED_BYTES] = charged_bytes if is_last else 0
-        receiver.socket_rows += 1
+        pool.sockets[member, position].buffer_bytes = buffer_bytes if is_last else 0
 
-    receiver.socket_bytes += charged_bytes
+    receiver.socket_bytes += buffer_bytes
     receiver.has_unread = True
     mark_socket_pending(pool, member)

@@ -1,43 +1,50 @@
-"""Defines how a UDP packet is laid out in the pool's arrays.
+"""Defines how a UDP packet of the gossip pool is stored in arrays, for code that Numba compiles.
 
-A packet is a few rows of integers. Row 0 is the *head*, which is the ping, ack or nack of a probe.
-Each further row is one message of gossip. The columns mean different things in the two:
+A packet is a few *rows*. The first is its *head*: the ping, ack or nack of a probe. Each further
+row is a message of gossip that travels with it. For example, member 3 pings another member and
+passes on that member 5 suspects member 8:
 
-    head:     KIND  SENDER   PROBER       RELAY_NUMBER  SERIAL
-    message:  KIND  SUBJECT  INCARNATION  ACCUSER       TIMES_SENT  BROADCAST_INDEX
+    row 0: kind=PING, sender=3, prober=3, relay_number=NONE, serial=41
+    row 1: kind=SUSPECT, subject=8, incarnation=2, accuser=5
 
 A packet is built in a *slot* of `PoolArrays.packets`. There are two slots, because a member builds
 its answer to a ping before it reads the gossip that came with the ping.
 """
+
+import numpy as np
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.state import PoolArrays
 
 PING, ACK, NACK, INDIRECT_PING = range(5, 9)
 HEAD_KINDS = (PING, ACK, NACK, INDIRECT_PING)
-"""These numbers continue after the kinds of messages in state.py, so that KIND tells a head from a
-message in a socket. The head of a packet with nothing but gossip has the kind NONE."""
+"""The kinds 0 to 4 are those of gossip (state.py), so a row's kind tells whether it is a head. The
+head of a packet with nothing but gossip has the kind NONE."""
 
+SLOT_COUNT = 2
 FIRST_SLOT = 0
 """A packet starts in this slot, unless it is built while another packet is being read."""
 HEAD = 0
 ROWS_MAX = 260
 """A slot has room for the head and for the 255 messages that memberlist allows in a packet."""
 
-COLUMNS = 6
-KIND = 0
-SENDER, PROBER, RELAY_NUMBER, SERIAL = range(1, 5)
-"""PROBER and SERIAL identify the probe (probe.py). RELAY_NUMBER says which of the prober's relays
-sent the ping, or must pass on the ack. It is NONE between the prober and the target."""
-TARGET = PROBER
-"""The sender of an INDIRECT_PING is the prober, so this column names the member to ping instead."""
-SUBJECT, INCARNATION, ACCUSER, TIMES_SENT, BROADCAST_INDEX = range(1, 6)
-"""Only the sender needs the last two columns, to put the message back into its queue."""
-
-COLUMNS_COPIED = 5
-"""This many columns of a row are copied into the socket of a receiver that cannot read it yet."""
-CHARGED_BYTES = 5
-"""In a socket, the remaining column has the bytes of the buffer that reading the row frees."""
+ROW_DTYPE = np.dtype(
+    [
+        ("kind", np.int16),
+        ("buffer_bytes", np.int16),  # In a socket, reading the row frees this much of the buffer.
+        # A head uses these fields. A pool has at most 8,000 members, so their numbers fit 16 bits.
+        ("sender", np.int16),
+        ("prober", np.int16),  # This member started the probe.
+        ("serial", np.int32),  # The prober numbers its probes, to recognize late answers.
+        ("relay_number", np.int16),  # This says which relay pings for the prober, or is NONE.
+        ("target", np.int16),  # An INDIRECT_PING asks a relay to ping this member.
+        # A message of gossip uses these fields.
+        ("subject", np.int16),
+        ("accuser", np.int16),
+        ("incarnation", np.int32),
+    ],
+    align=True,
+)
 
 
 @compiled
@@ -52,9 +59,22 @@ def open_packet(
 ) -> None:
     """Start a new packet in the slot, with a head and no messages."""
     head = pool.packets[slot, HEAD]
-    head[KIND] = kind
-    head[SENDER] = sender
-    head[PROBER] = prober
-    head[RELAY_NUMBER] = relay_number
-    head[SERIAL] = serial
+    head.kind = kind
+    head.sender = sender
+    head.prober = prober
+    head.relay_number = relay_number
+    head.serial = serial
     pool.packet_rows[slot] = 1
+
+
+@compiled
+def append_message(
+    pool: PoolArrays, slot: int, kind: int, subject: int, incarnation: int, accuser: int
+) -> None:
+    """Add a message of gossip to the packet in the slot."""
+    row = pool.packets[slot, pool.packet_rows[slot]]
+    row.kind = kind
+    row.subject = subject
+    row.incarnation = incarnation
+    row.accuser = accuser
+    pool.packet_rows[slot] += 1

@@ -2,7 +2,13 @@
 
 A pool gets its size, its rules and a script of actions, and is then run up to a given time. Its
 results are the members' counters, and a log of the changes that chosen members, the *observers*,
-have seen. Every process that ever starts has its own number, its *name*.
+have seen. For example, this shows when member 0 notices that member 3 was killed after 5 s:
+
+    kill = ScriptAction(at_ms=5000, action=script.KILL, member=3)
+    size = PoolSize(members=40, members_max=40, log_rows=10)
+    pool = GossipPool(size, Rules(), rng, [kill], observers=[0])
+    pool.run_until(25)
+    print(pool.observer_log)
 
 This pool is *exact*: it holds what every member believes about every other. thinned.py has the
 approximation for larger pools.
@@ -20,8 +26,8 @@ from lab.sim.gossip import script
 from lab.sim.gossip.allocation import allocate_arrays, create_handle
 from lab.sim.gossip.loop import run_event_loop
 
-MEMBER_NAMES_MAX = 8_000
-"""A pair of names takes up to 90 bytes, so a pool with this many names takes up to 6 GB."""
+MEMBERS_MAX = 8_000
+"""A pair of members takes about 90 bytes at most, so a pool of this size takes up to 6 GB."""
 
 
 class ScriptAction(NamedTuple):
@@ -39,19 +45,12 @@ Actions = Iterable[ScriptAction] | NDArray[np.int64]
 
 @dataclass(frozen=True, slots=True)
 class PoolSize:
-    """Says how large a pool is, and may become.
+    """Says how large a pool is, and may become."""
 
-    Args:
-        members: the number of members that run from the start and know each other.
-        names: the number of processes that will ever run, the first `members` included.
-        log_rows: the number of changes that the observers can record. Further ones are dropped.
-        scale: the number of names that each simulated name represents; see `ThinnedPool`.
-    """
-
-    members: int
-    names: int
-    log_rows: int = 0
-    scale: int = 1
+    members: int  # This many run from the start, and know each other.
+    members_max: int  # This many can ever run. The number of an ended member is never reused.
+    log_rows: int = 0  # The observers can record this many changes. Further ones are dropped.
+    scale: int = 1  # Each simulated member stands for this many; see `ThinnedPool`.
 
 
 class GossipPool:
@@ -61,19 +60,10 @@ class GossipPool:
     because a round trip in a LAN is short compared with the shortest timer of 200 ms. Delays are
     modelled where they matter: blocked members, full sockets and slow answers to push/pulls.
 
-    Args:
-        size: how large the pool is.
-        rules: the timing and the version of memberlist.
-        rng: gives the seed of the run.
-        actions: the script, in any order.
-        observers: the members that write to `observer_log`.
-
-    Attributes:
-        arrays: the pool's state, for Python code.
-        handle: the same state, for compiled code.
+    `arrays` has the pool's state for Python code, and `handle` has the same for compiled code.
 
     Raises:
-        ValueError: there are more names than MEMBER_NAMES_MAX, or fewer than members.
+        ValueError: `size.members_max` is above MEMBERS_MAX, or below `size.members`.
     """
 
     def __init__(
@@ -84,14 +74,15 @@ class GossipPool:
         actions: Actions = (),
         observers: Sequence[int] = (),
     ) -> None:
-        if not 1 <= size.members <= size.names <= MEMBER_NAMES_MAX:
+        """Set up the pool. The `actions` can be in any order."""
+        if not 1 <= size.members <= size.members_max <= MEMBERS_MAX:
             raise ValueError(
-                f"{size.members} members of {size.names} names; a pool holds {MEMBER_NAMES_MAX}"
+                f"{size.members} members of {size.members_max} names; a pool holds {MEMBERS_MAX}"
             )
 
-        self.arrays = allocate_arrays(size.names, size.log_rows, size.scale, rules, rng)
+        self.arrays = allocate_arrays(size.members_max, size.log_rows, size.scale, rules, rng)
         self.arrays.members["observer"][list(observers)] = True
-        self._packets_before_run = np.zeros(size.names, np.int64)
+        self._packets_before_run = np.zeros(size.members_max, np.int64)
         self._replace_script(script_rows(actions))
         script.start_steady_pool(self.handle, size.members)
 
@@ -117,7 +108,7 @@ class GossipPool:
 
     @property
     def running_mask(self) -> NDArray[np.bool_]:
-        """Return for each simulated name whether its process runs."""
+        """Return for each simulated member whether its process runs."""
         return np.asarray(self.arrays.members["running"] == 1)
 
     def sum_counter(self, field: str, mask: NDArray[np.bool_] | None = None) -> int:

@@ -2,6 +2,7 @@
 
 The generator is SplitMix64: it adds a constant to a counter, and scrambles the sum with shifts and
 multiplications. The counter is part of the pool, so a seed gives the same run on every machine.
+The three constants and the shifts by 30, 27 and 31 bits are those of the algorithm.
 
 Source: Steele, Lea and Flood, "Fast splittable pseudorandom number generators" (2014).
 """

@@ -14,28 +14,29 @@ from lab.sim.compiled import compiled
 from lab.sim.gossip.network import handle_gossip, send_with_gossip
 from lab.sim.gossip.packet import FIRST_SLOT, open_packet
 from lab.sim.gossip.state import ALIVE, DEAD, NONE, SUSPECT, PoolArrays
-from lab.sim.gossip.views import DRAWS_PER_NAME, random_listed_name, state_of
+from lab.sim.gossip.views import DRAWS_PER_MEMBER, random_listed_member, state_of
 
-TICKS_KEPT_MAX = 2
-"""A blocked loop hangs in the round of one tick, and its ticker buffers one more."""
+MISSED_TICKS_MAX = 2
+"""A blocked member catches up on two rounds: the one in which its loop hangs, and one more whose
+tick waits in the channel of Go's ticker."""
 
 
 @compiled
 def handle_gossip_tick(pool: PoolArrays, member: int) -> None:
-    """Send a round of gossip, or keep the tick for later if the member is blocked."""
+    """Send a round of gossip, or note the missed tick if the member is blocked."""
     process = pool.members[member]
     if process.blocked:
-        process.gossip_ticks_kept = min(TICKS_KEPT_MAX, process.gossip_ticks_kept + 1)
+        process.missed_gossip_ticks = min(MISSED_TICKS_MAX, process.missed_gossip_ticks + 1)
     else:
         _send_round(pool, member)
 
 
 @compiled
 def resume_blocked_gossip(pool: PoolArrays, member: int) -> None:
-    """Send the rounds whose ticks the member kept while it was blocked."""
+    """Send the rounds that the member missed while it was blocked."""
     process = pool.members[member]
-    while process.gossip_ticks_kept:
-        process.gossip_ticks_kept -= 1
+    while process.missed_gossip_ticks:
+        process.missed_gossip_ticks -= 1
         _send_round(pool, member)
 
 
@@ -57,8 +58,8 @@ def _send_round(pool: PoolArrays, member: int) -> None:
 @compiled
 def _choose_targets(pool: PoolArrays, member: int) -> int:
     """Put distinct random targets at the start of `gossip_targets`, and return their number."""
-    wanted = pool.settings[0].gossip_nodes
-    draws_left = DRAWS_PER_NAME * pool.members[member].list_length
+    wanted = pool.timing.gossip_nodes
+    draws_left = DRAWS_PER_MEMBER * pool.members[member].list_length
 
     chosen = 0
     while chosen < wanted and draws_left > 0:
@@ -66,13 +67,13 @@ def _choose_targets(pool: PoolArrays, member: int) -> int:
         # overlap in the processor.
         first_missing = chosen
         for number in range(first_missing, wanted):
-            pool.gossip_targets[number] = random_listed_name(pool, member)
+            pool.gossip_targets[number] = random_listed_member(pool, member)
         draws_left -= wanted - first_missing
 
         # The suitable ones move to the front, and the next pass draws the others again.
         for number in range(first_missing, wanted):
             target = pool.gossip_targets[number]
-            if _may_get_gossip(pool, member, target) and not _is_chosen(pool, target, chosen):
+            if _may_get_gossip(pool, member, target) and target not in pool.gossip_targets[:chosen]:
                 pool.gossip_targets[chosen] = target
                 chosen += 1
     return chosen
@@ -87,13 +88,5 @@ def _may_get_gossip(pool: PoolArrays, member: int, target: int) -> bool:
     if state in (ALIVE, SUSPECT):
         return True
 
-    dead_ms = pool.clock[0].now_ms - pool.pairs[member, target].changed_ms
-    return bool(state == DEAD and dead_ms <= pool.settings[0].gossip_to_dead_ms)
-
-
-@compiled
-def _is_chosen(pool: PoolArrays, target: int, chosen: int) -> bool:
-    is_chosen = False
-    for number in range(chosen):  # Numba cannot compile `any` with a generator.
-        is_chosen |= pool.gossip_targets[number] == target
-    return is_chosen
+    dead_for_ms = pool.clock[0].now_ms - pool.pairs[member, target].changed_ms
+    return bool(state == DEAD and dead_for_ms <= pool.timing.gossip_to_dead_ms)

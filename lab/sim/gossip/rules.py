@@ -5,6 +5,9 @@ the subject raises. The receiver ignores a message that adds nothing to its *vie
 Otherwise it updates the view, and passes the message on.
 
 An accusation holds only for its incarnation, so the accused refutes it by announcing a higher one.
+For example, "suspect 7, incarnation 2" overrides "alive 7, incarnation 2", and is overridden by
+"alive 7, incarnation 3".
+
 A subject that the receiver has forgotten is accepted with any incarnation. So a dead member comes
 back as soon as a peer that has missed the death reports it as alive.
 
@@ -16,16 +19,7 @@ from lab.sim.compiled import compiled
 from lab.sim.constants import TIMEOUT_SCALE_MAX
 from lab.sim.gossip import suspicions, views
 from lab.sim.gossip.broadcasts import enqueue
-from lab.sim.gossip.state import (
-    ABSENT,
-    ALIVE,
-    DEAD,
-    INCARNATION_SHIFT,
-    NONE,
-    STATE_BITS,
-    SUSPECT,
-    PoolArrays,
-)
+from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, NONE, SUSPECT, PoolArrays
 
 
 @compiled
@@ -53,15 +47,15 @@ def merge_remote_view(pool: PoolArrays, member: int, subject: int, remote_view: 
 
     A subject that is dead in that list is only suspected, as if the member had accused it itself.
     """
-    kind = ALIVE if (remote_view & STATE_BITS) == ALIVE else SUSPECT
-    handle_message(pool, member, kind, subject, remote_view >> INCARNATION_SHIFT, member)
+    kind = ALIVE if (remote_view & views.STATE_BITS) == ALIVE else SUSPECT
+    handle_message(pool, member, kind, subject, remote_view >> views.INCARNATION_SHIFT, member)
 
 
 @compiled
 def expire_suspicion(pool: PoolArrays, index: int) -> None:
-    """Declare a suspect dead, because it has not refuted the suspicion in row `index` in time."""
-    member = pool.suspicions[index, suspicions.OWNER]
-    subject = pool.suspicions[index, suspicions.SUBJECT]
+    """Declare a suspect dead, because it has not refuted the suspicion at `index` in time."""
+    member = pool.suspicions[index].owner
+    subject = pool.suspicions[index].subject
     suspicions.drop_suspicion(pool, member, subject)
 
     if pool.members[member].running:
@@ -84,7 +78,7 @@ def change_health_score(pool: PoolArrays, member: int, change: int) -> None:
 
     Source: memberlist awareness.go:32 ApplyDelta.
     """
-    if pool.settings[0].lha_probe:
+    if pool.lifeguard.probe:
         process = pool.members[member]
         process.health_score = min(TIMEOUT_SCALE_MAX - 1, max(0, process.health_score + change))
 

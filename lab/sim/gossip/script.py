@@ -20,19 +20,12 @@ from lab.sim.gossip.probe import resume_blocked_probe
 from lab.sim.gossip.rng import random_below
 from lab.sim.gossip.rounds import resume_blocked_gossip
 from lab.sim.gossip.rules import announce_alive
-from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PUSH_PULL_MS, PoolArrays
+from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PoolArrays
 from lab.sim.gossip.views import add_to_member_list, reset_member_list, set_view
-from lab.sim.gossip.wheel import (
-    PUSH_PULL_TIMER,
-    RECONNECT_TIMER,
-    UNBLOCK_TIMER,
-    member_timer,
-    set_timer,
-)
+from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, set_member_timer
 
 START, KILL, LEAVE, BLOCK, SET_KEY, ACCEPT_KEYS, ANNOUNCE = range(7)
-AT_MS, ACTION, MEMBER, ARGUMENT = range(4)
-"""A row of the script has these columns."""
+AT_MS, ACTION, MEMBER, ARGUMENT = COLUMNS = range(4)
 FIRST_INCARNATION = 1
 """A member's *incarnation* is its version number, which it raises with each announcement."""
 
@@ -43,7 +36,6 @@ def start_steady_pool(pool: PoolArrays, count: int) -> None:
 
     They know each other, have nothing to broadcast, and are at random points of their loops.
     """
-    scale = pool.settings[0].scale
     for member in range(count):
         process = pool.members[member]
         process.running = True
@@ -57,12 +49,13 @@ def start_steady_pool(pool: PoolArrays, count: int) -> None:
             pool.member_lists[member, subject] = subject
         reset_member_list(pool, member)  # This shuffles the list.
 
-        # If only one member in `scale` is simulated, a round of probes takes that many laps.
+        # Put the member at a random point of its way through the list. If only one member in
+        # `scale` is simulated, that way takes `scale` laps over the simulated ones.
         process.list_position = random_below(pool, count)
-        if scale > 1:
-            process.laps = random_below(pool, scale)
+        if pool.scale > 1:
+            process.laps = random_below(pool, pool.scale)
 
-        interval_ms = pool.by_pool_size[count, PUSH_PULL_MS]
+        interval_ms = pool.by_list_length[count].push_pull_ms
         _start_timers(pool, member, random_below(pool, interval_ms))
 
 
@@ -72,19 +65,21 @@ def apply_due_actions(pool: PoolArrays) -> None:
     usage = pool.usage[0]
     now_ms = pool.clock[0].now_ms
     while usage.script < len(pool.script) and pool.script[usage.script, AT_MS] <= now_ms:
-        row = pool.script[usage.script]
+        action = pool.script[usage.script, ACTION]
+        member = pool.script[usage.script, MEMBER]
+        argument = pool.script[usage.script, ARGUMENT]
         usage.script += 1
 
         # A member can get its keys before it starts. All later actions need a running process.
-        process = pool.members[row[MEMBER]]
-        if row[ACTION] == START:
-            _start_member(pool, row[MEMBER], row[ARGUMENT])
-        elif row[ACTION] == SET_KEY:
-            process.key = row[ARGUMENT]
-        elif row[ACTION] == ACCEPT_KEYS:
-            process.accepted_keys = row[ARGUMENT]
+        process = pool.members[member]
+        if action == START:
+            _start_member(pool, member, argument)
+        elif action == SET_KEY:
+            process.key = argument
+        elif action == ACCEPT_KEYS:
+            process.accepted_keys = argument
         elif process.running:
-            _apply_to_running_member(pool, row[ACTION], row[MEMBER], row[ARGUMENT])
+            _apply_to_running_member(pool, action, member, argument)
 
 
 @compiled
@@ -96,8 +91,8 @@ def unblock_member(pool: PoolArrays, member: int) -> None:
 
     resume_blocked_probe(pool, member)
     resume_blocked_gossip(pool, member)
-    if process.push_pull_kept:
-        process.push_pull_kept = False
+    if process.has_missed_push_pull:
+        process.has_missed_push_pull = False
         handle_push_pull_timer(pool, member)
 
     if process.socket_rows > 0:
@@ -120,14 +115,14 @@ def _apply_to_running_member(pool: PoolArrays, action: int, member: int, argumen
     elif action == BLOCK:
         process.blocked = True
         process.blocked_until_ms = max(process.blocked_until_ms, argument)
-        set_timer(pool, member_timer(pool, UNBLOCK_TIMER, member), process.blocked_until_ms)
+        set_member_timer(pool, UNBLOCK_TIMER, member, process.blocked_until_ms)
     elif action == ANNOUNCE:
         announce_alive(pool, member, process.incarnation + 1)
 
 
 @compiled
 def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
-    """Start a process that knows only itself, and let it join. A name can start only once."""
+    """Start a process that knows only itself, and let it join. A member starts only once."""
     process = pool.members[member]
     if process.running or process.ended_ms != NONE:
         return
@@ -144,7 +139,7 @@ def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
 
     # The first push/pull follows a random delay and one whole interval (memberlist state.go
     # pushPullTrigger).
-    interval_ms = pool.by_pool_size[process.list_length, PUSH_PULL_MS]
+    interval_ms = pool.by_list_length[process.list_length].push_pull_ms
     _start_timers(pool, member, random_below(pool, interval_ms) + interval_ms)
     join_pool(pool, member)
 
@@ -152,7 +147,7 @@ def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
 @compiled
 def _start_timers(pool: PoolArrays, member: int, push_pull_after_ms: int) -> None:
     now_ms = pool.clock[0].now_ms
-    set_timer(pool, member_timer(pool, PUSH_PULL_TIMER, member), now_ms + push_pull_after_ms)
+    set_member_timer(pool, PUSH_PULL_TIMER, member, now_ms + push_pull_after_ms)
 
-    reconnect_after_ms = 1 + random_below(pool, pool.settings[0].reconnect_ms)
-    set_timer(pool, member_timer(pool, RECONNECT_TIMER, member), now_ms + reconnect_after_ms)
+    reconnect_after_ms = 1 + random_below(pool, pool.timing.reconnect_ms)
+    set_member_timer(pool, RECONNECT_TIMER, member, now_ms + reconnect_after_ms)

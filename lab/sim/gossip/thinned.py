@@ -1,22 +1,20 @@
-"""Simulates a gossip pool that is too large to simulate in full, by keeping one name of every k.
+"""Simulates a gossip pool that is too large to simulate in full, by keeping one member of every k.
 
-A *name* is the number of a member's process, and k is the pool's `scale`.
-
-Names are interchangeable: each member is probed about once a second, whatever the size of the pool.
-So a pool of N names is treated as k pools of N / k, of which only one is simulated. Members probe
-and accuse only within their own pool, while packets, push/pulls and joins have room for the
-messages of all. Everything that depends on the size of the pool uses the full size:
+Members are interchangeable: each is probed about once a second, whatever the size of the pool. So
+a pool of N members is treated as k pools of N / k, of which only one is simulated: for 41,000
+members, k is 82. Members probe and accuse only within their own pool, but the messages of all pools
+compete for room. Everything that depends on the size of the pool uses the full size:
 
 1. Time-outs, transmissions and the push/pull's interval are those of the complete list, which has
-   1 + k (n - 1) names if the simulated list has n (allocation.py).
-2. A kept name gets its turn in a packet as often as in the complete queue (broadcasts.py).
+   1 + k (n - 1) members if the simulated list has n (allocation.py).
+2. A kept member gets its turn in a packet as often as in the complete queue (broadcasts.py).
 3. A lap over the complete list, after which the dead are forgotten, takes k laps (probe.py).
 4. Reading messages and answering push/pulls take k times as long, and k newcomers join at a time
    (loop.py, exchange.py).
-5. Counters are multiplied by k, and by k again if they grow with the number of names.
+5. Counters are multiplied by k, and by k again if they grow with the number of members.
 
-A thinned pool cannot show events that affect fewer than k names, nor which names are affected. News
-spreads to N / k members instead of N, which takes ln k fewer steps.
+Such a *thinned* pool cannot show events that affect fewer than k members, nor which members are
+affected. News spreads to N / k members instead of N, which takes ln k fewer steps.
 """
 
 import math
@@ -29,29 +27,33 @@ from numpy.typing import NDArray
 from lab.sim.constants import Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import Actions, GossipPool, PoolSize, script_rows
+from lab.sim.gossip.state import LOG_SUBJECT
 
 EXACT_POOL_MEMBERS_MAX = 2_500
-"""A pool of up to this size is *exact*, or simulated in full. That leaves names for newcomers."""
+"""A pool of up to this size is *exact*, or simulated in full. That leaves room for newcomers."""
 THINNED_POOL_MEMBERS = 500
 """Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a
 sampling error of at most 2.2 %."""
 
 SEED_MEMBERS = 3
-"""The first names are all kept, because newcomers join through them, and one is the observer."""
-PER_NAME_COUNTERS = ("updates", "false_positives", "resurrections")
-"""A member's count of these events grows with the number of names that it knows."""
-_LOG_SUBJECT_COLUMN = 2
+"""The first members are Consul's servers. All are kept, because newcomers join through them."""
+PAIRWISE_COUNTERS = ("updates", "false_positives", "resurrections")
+"""A member's count of these events grows with the number of members that it knows."""
 
 
 class ThinnedPool(GossipPool):
-    """Simulates one name of every `size.scale`, and ignores actions on the others.
+    """Simulates one member of every `size.scale`, and ignores actions on the others.
 
-    Actions, `observer_log` and `packets_sent_by` use the names of the complete pool. Only the
-    arrays have an *index* for each kept name.
+    Actions, `observer_log` and `packets_sent_by` use the members' numbers in the complete pool.
+    The arrays have only the kept members, at consecutive *indices*.
 
-    After the `SEED_MEMBERS`, the names form blocks of k. The first name of the first block is kept,
-    the second of the next, and so on, so that the choice does not coincide with any other regular
-    order. With k = 4, the kept names are 0, 1, 2, 3, 8, 13, 18, 19, 24 ...
+    After the `SEED_MEMBERS`, the members form blocks of k = `scale`. The first of the first block
+    is kept, the second of the next, and so on, so that the choice does not coincide with any other
+    regular order. With k = 4:
+
+        members  0  1  2  3-6  7-10  11-14  15-18  19-22
+        kept     0  1  2  3    8     13     18     19
+        index    0  1  2  3    4     5      6      7
     """
 
     def __init__(
@@ -63,9 +65,11 @@ class ThinnedPool(GossipPool):
         observers: Sequence[int] = (),
     ) -> None:
         self.scale = size.scale
-        kept_members = int(self.is_kept(np.arange(size.members)).sum())
-        kept_names = int(self.is_kept(np.arange(size.names)).sum())
-        kept_size = replace(size, members=kept_members, names=kept_names)
+        kept_size = replace(
+            size,
+            members=int(self.is_kept(np.arange(size.members)).sum()),
+            members_max=int(self.is_kept(np.arange(size.members_max)).sum()),
+        )
         super().__init__(kept_size, rules, rng, self._actions_on_kept_members(actions), observers)
 
     def is_kept(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
@@ -79,19 +83,19 @@ class ThinnedPool(GossipPool):
     @property
     def observer_log(self) -> NDArray[np.int64]:
         log = super().observer_log.copy()
-        log[:, _LOG_SUBJECT_COLUMN] = self._names_at(log[:, _LOG_SUBJECT_COLUMN])
+        log[:, LOG_SUBJECT] = self._members_at(log[:, LOG_SUBJECT])
         return log
 
     def sum_counter(self, field: str, mask: NDArray[np.bool_] | None = None) -> int:
         """Return the sum that the complete pool would have."""
         total = super().sum_counter(field, mask) * self.scale
-        if field in PER_NAME_COUNTERS:
+        if field in PAIRWISE_COUNTERS:
             total *= self.scale
         return total
 
     def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
         """Return each member's packets. One that is not kept has those of its representative."""
-        # The last block may end before the name that would be kept.
+        # The last block may end before the member that would be kept.
         last_index = len(self.arrays.members) - 1
         return super().packets_sent_by(np.minimum(self._indices_of(members), last_index))
 
@@ -100,13 +104,13 @@ class ThinnedPool(GossipPool):
         block = (members - SEED_MEMBERS) // self.scale
         return np.where(members < SEED_MEMBERS, members, SEED_MEMBERS + block)
 
-    def _names_at(self, indices: NDArray[np.int64]) -> NDArray[np.int64]:
+    def _members_at(self, indices: NDArray[np.int64]) -> NDArray[np.int64]:
         block = indices - SEED_MEMBERS
         kept_in_block = SEED_MEMBERS + block * self.scale + block % self.scale
         return np.where(indices < SEED_MEMBERS, indices, kept_in_block)
 
     def _actions_on_kept_members(self, actions: Actions) -> NDArray[np.int64]:
-        """Return the actions on kept members, with indices in place of their names."""
+        """Return the actions on kept members, with indices in place of their numbers."""
         rows = script_rows(actions)
         kept_rows = rows[self.is_kept(rows[:, script.MEMBER])]
         kept_rows[:, script.MEMBER] = self._indices_of(kept_rows[:, script.MEMBER])

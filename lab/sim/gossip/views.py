@@ -1,29 +1,25 @@
 """Maintains what one member knows of the others.
 
-A *name* is the number of a member. A *view* is what a member believes about another, the *subject*:
-a state and an *incarnation*, the subject's version number, packed into one integer (state.py).
+A *view* is what a member believes about another, the *subject*: a state and an *incarnation*, the
+subject's version number.
 
-As in Consul, there are two layers. Memberlist has the views, and the list of names from which it
+As in Consul, there are two layers. Memberlist has the views, and the list of members from which it
 takes the targets of probes and gossip. It forgets a dead member after a while. Serf, on top of it,
 hears only that a member is alive, has failed or has left. A simulation's results are counted there.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.rng import random_below
-from lab.sim.gossip.state import (
-    ABSENT,
-    ALIVE,
-    CONFIRMED_BIT,
-    DEAD,
-    INCARNATION_SHIFT,
-    NONE,
-    STATE_BITS,
-    SUSPECT,
-    PoolArrays,
-)
+from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, NONE, SUSPECT, PoolArrays
 
-DRAWS_PER_NAME = 3
-"""A search for random members that suit a purpose gives up after this many draws per name in the
+STATE_BITS = 0b0111
+CONFIRMED_BIT = 0b1000
+INCARNATION_SHIFT = 4
+"""A view is packed into one int32, so that sixteen fit into a cache line. CONFIRMED_BIT is set if a
+suspicion needs no more confirmations. For example, 0b101_0_010 is incarnation 5 and SUSPECT."""
+
+DRAWS_PER_MEMBER = 3
+"""A search for random members that suit a purpose gives up after this many draws per entry of the
 list (memberlist util.go kRandomNodes)."""
 
 
@@ -51,7 +47,8 @@ def set_view(pool: PoolArrays, member: int, subject: int, state: int, incarnatio
 def is_news(view: int, kind: int, incarnation: int) -> bool:
     """Return whether a message that claims the state `kind` changes or may confirm this view.
 
-    Most messages do neither, because each update reaches each member a dozen times.
+    Most messages do neither, because each update reaches each member a dozen times. If the view is
+    ALIVE with incarnation 2, then SUSPECT 2 and ALIVE 3 are news, but ALIVE 2 and DEAD 1 are not.
     """
     known_state = view & STATE_BITS
     known_incarnation = view >> INCARNATION_SHIFT
@@ -66,22 +63,22 @@ def is_news(view: int, kind: int, incarnation: int) -> bool:
 
 
 @compiled
-def random_listed_name(pool: PoolArrays, member: int) -> int:
-    """Return a random name of the member's list, which may be dead or the member itself."""
+def random_listed_member(pool: PoolArrays, member: int) -> int:
+    """Return a random entry of the member's list, which may be dead or the member itself."""
     position = random_below(pool, pool.members[member].list_length)
     return int(pool.member_lists[member, position])
 
 
 @compiled
 def add_to_member_list(pool: PoolArrays, member: int, subject: int) -> None:
-    """Insert a name at a random position, so that a new member is probed soon on average.
+    """Insert the subject at a random position, so that a new member is probed soon on average.
 
     Source: memberlist state.go aliveNode, util.go randomOffset.
     """
     length = pool.members[member].list_length
     position = random_below(pool, max(1, length))
 
-    # The name that had this position moves to the end.
+    # The entry that had this position moves to the end.
     pool.member_lists[member, length] = pool.member_lists[member, position]
     pool.member_lists[member, position] = subject
     pool.members[member].list_length = length + 1
@@ -89,29 +86,30 @@ def add_to_member_list(pool: PoolArrays, member: int, subject: int) -> None:
 
 @compiled
 def reset_member_list(pool: PoolArrays, member: int) -> None:
-    """Let the member forget the names that have long been dead, and shuffle the others.
+    """Let the member forget those that have long been dead, and shuffle the others.
 
     Source: memberlist state.go:565 resetNodes, util.go moveDeadNodes and shuffleNodes.
     """
     process = pool.members[member]
-    names = pool.member_lists[member]
+    member_list = pool.member_lists[member]
 
+    # The entries that stay move to the front of the list.
     kept = 0
     for position in range(process.list_length):
-        subject = names[position]
+        subject = member_list[position]
         unchanged_ms = pool.clock[0].now_ms - pool.pairs[member, subject].changed_ms
         is_dead = state_of(pool, member, subject) == DEAD
-        if is_dead and unchanged_ms > pool.settings[0].gossip_to_dead_ms:
+        if is_dead and unchanged_ms > pool.timing.gossip_to_dead_ms:
             pool.views[member, subject] = ABSENT
         else:
-            names[kept] = subject
+            member_list[kept] = subject
             kept += 1
     process.list_length = kept
 
     # This is the Fisher-Yates shuffle.
     for position in range(kept - 1, 0, -1):
         drawn = random_below(pool, position + 1)
-        names[position], names[drawn] = names[drawn], names[position]
+        member_list[position], member_list[drawn] = member_list[drawn], member_list[position]
 
 
 @compiled
@@ -154,6 +152,7 @@ def _record_mistake_or_detection(pool: PoolArrays, member: int, subject: int, st
 
 @compiled
 def _append_to_log(pool: PoolArrays, observer: int, subject: int, state: int) -> None:
+    """Record a change that an observer has seen, unless the log is full."""
     usage = pool.usage[0]
     if usage.log < len(pool.log):
         for column, value in enumerate((pool.clock[0].now_ms, observer, subject, state)):

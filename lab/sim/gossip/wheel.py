@@ -4,11 +4,13 @@ The wheel is a ring with one slot per millisecond, and each slot begins a doubly
 timers that are due then. So it takes constant time to set, move or cancel a timer. Within a slot,
 the timer that was set last fires first. That order affects the run, and is the same each time.
 
-Each timer has a fixed number. The members' own timers come first, then one for each suspicion.
+Each timer has a fixed number, which is its index in `pool.timers`. The members' own timers come
+first, kind by kind, and then one for each suspicion. With 100 members, the probe timers are 0 to
+99, the push/pull timers 100 to 199, and so on, and the timers of suspicions begin at 800.
 """
 
 from lab.sim.compiled import compiled
-from lab.sim.constants import INDIRECT_NODES_MAX
+from lab.sim.constants import RELAYS_MAX
 from lab.sim.gossip.state import NONE, PoolArrays
 
 WHEEL_MS = 1 << 19
@@ -20,16 +22,22 @@ _NOT_SET = 0
 """A timer that is not in the wheel has this due time, because the array of timers starts as zeros.
 So no timer can be due at time 0."""
 
-PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, FIRST_NACK_TIMER = range(5)
+PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, NACK_TIMER = range(5)
 """A member has one timer of each kind, and one for the nack of each relay of its probe (probe.py).
-That of relay r has the kind FIRST_NACK_TIMER + r."""
-TIMERS_PER_MEMBER = FIRST_NACK_TIMER + INDIRECT_NODES_MAX
+That of relay r has the kind NACK_TIMER + r."""
+TIMERS_PER_MEMBER = NACK_TIMER + RELAYS_MAX
 
 
 @compiled
-def member_timer(pool: PoolArrays, kind: int, member: int) -> int:
-    """Return the number of the member's timer of this kind."""
-    return kind * len(pool.members) + member
+def set_member_timer(pool: PoolArrays, kind: int, member: int, due_ms: int) -> None:
+    """Set the member's timer of this kind, or move it if it is already set."""
+    set_timer(pool, kind * len(pool.members) + member, due_ms)
+
+
+@compiled
+def cancel_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
+    """Cancel the member's timer of this kind, if it is set."""
+    cancel_timer(pool, kind * len(pool.members) + member)
 
 
 @compiled

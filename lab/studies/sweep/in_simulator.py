@@ -243,7 +243,7 @@ def _read_stored_attempts(study: Study, run: PlannedRun) -> list[Attempt]:
     result_by_seed[latest.seed] = latest
 
     attempts = []
-    sizing = {"steady_end_s": RunPlan(study.experiments[run.variant]).outage}
+    sizing = {"steady_end_s": RunPlan(study.experiments[run.variant]).outage_begin_s}
     for seed, result in result_by_seed.items():
         verdict = result.verdict if result else None
         source = {"seed": str(seed), "history_sha256": result.history_sha256 if result else ""}

@@ -8,12 +8,12 @@ import pytest
 from lab.sim import study, validate
 from lab.sim.chain.parameters import Costs
 from lab.sim.gossip import script
-from lab.sim.validate import ValidationRow
+from lab.sim.validation_table import KNOWN_DEVIATIONS, ValidationRow
 from tests.support.command_line import Lab
 
 pytestmark = pytest.mark.slow
 
-EXPLAINED, WHY = next(iter(validate.KNOWN_DEVIATIONS.items()))
+EXPLAINED, WHY = next(iter(KNOWN_DEVIATIONS.items()))
 
 
 def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(
