@@ -142,7 +142,7 @@ def config_warnings(experiment: Experiment) -> list[str]:
         f"{path} is outside $STATE_DIR, so a restart deletes it, and its size is not measured."
         for path in stray_paths
     ]
-    return [*warnings, *settings.filters]
+    return [*warnings, *settings.filter_notes]
 
 
 def _inspect_as_in_pod(shipper: Shipper) -> InspectedConfig:

@@ -19,8 +19,12 @@ from lab.core.progress import Progress
 from lab.logs import containers, egress, host_paths
 from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.destinations.http_servers.installer import HttpInstaller
-from lab.logs.destinations.installer import Installer, Target, is_ready, poll_cluster
-from lab.logs.destinations.kafka.installer import KafkaInstaller, restart_if_changed, uses_kafka
+from lab.logs.destinations.installer import Installer, TargetCluster, is_ready, wait_for_no_problem
+from lab.logs.destinations.kafka.installer import (
+    KafkaInstaller,
+    restart_if_listeners_removed,
+    uses_kafka,
+)
 from lab.logs.destinations.routes import Route, require_distinct, service_of
 from lab.logs.pod_specs import pod_specs, pod_template
 
@@ -61,7 +65,7 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
 
 def install(
     progress: Progress,
-    cluster: Target,
+    cluster: TargetCluster,
     deployments: Sequence[Deployment],
     meanwhile: Callable[[], None],
 ) -> None:
@@ -115,12 +119,12 @@ def install(
             _await_pods(progress, cluster, kube, deployment)
 
 
-def is_installed(cluster: Target) -> bool:
+def is_installed(cluster: TargetCluster) -> bool:
     """Return whether the cluster has an installation, or a part of one."""
     return (cluster.state / RECORD_FILE).exists()
 
 
-def uninstall(progress: Progress, cluster: Target) -> None:
+def uninstall(progress: Progress, cluster: TargetCluster) -> None:
     """Remove the installation, and confirm that it is gone.
 
     If the installation has used Kafka, Kafka gets a new pod without its listeners, users or topics.
@@ -146,7 +150,7 @@ def uninstall(progress: Progress, cluster: Target) -> None:
     forget(cluster)
 
 
-def forget(cluster: Target) -> None:
+def forget(cluster: TargetCluster) -> None:
     """Delete the record of an installation that is removed, or whose cluster is gone."""
     (cluster.state / RECORD_FILE).unlink(missing_ok=True)
 
@@ -162,7 +166,7 @@ def _installers(deployments: Sequence[Deployment]) -> list[Installer]:
     return installers
 
 
-def _all_nodes(cluster: Target) -> list[str]:
+def _all_nodes(cluster: TargetCluster) -> list[str]:
     # CoreDNS forwards queries from the control plane, and a shipper may start pods on any node.
     return [cluster.control, cluster.core, *cluster.app_nodes]
 
@@ -184,7 +188,7 @@ def _refuse_existing_objects(api: KubeObjects, deployments: Sequence[Deployment]
 
 
 def _write_record(
-    cluster: Target,
+    cluster: TargetCluster,
     servers: Sequence[Installer],
     lab_objects: Sequence[Object],
     deployments: Sequence[Deployment],
@@ -271,7 +275,9 @@ def _creation_error(deployment: Deployment, item: Object, error: Unavailable) ->
     )
 
 
-def _await_pods(progress: Progress, cluster: Target, kube: Kube, deployment: Deployment) -> None:
+def _await_pods(
+    progress: Progress, cluster: TargetCluster, kube: Kube, deployment: Deployment
+) -> None:
     """Wait until the shipper's pods are ready, but give up at once if one of them crashes."""
     wanted = _wanted_pods(cluster, deployment)
     with progress.step(f"Starting the shipper {deployment.name}", PODS_TIMEOUT_S) as step:
@@ -286,7 +292,7 @@ def _await_pods(progress: Progress, cluster: Target, kube: Kube, deployment: Dep
             containers.refuse_crashing_deployment(kube, deployment)
             return state
 
-        problem = poll_cluster(cluster, find_problem, PODS_TIMEOUT_S)
+        problem = wait_for_no_problem(cluster, find_problem, PODS_TIMEOUT_S)
         if problem:
             warning = _last_warning(kube, deployment)
             log = containers.log_tail(kube, deployment)
@@ -297,7 +303,7 @@ def _await_pods(progress: Progress, cluster: Target, kube: Kube, deployment: Dep
             )
 
 
-def _wanted_pods(cluster: Target, deployment: Deployment) -> int:
+def _wanted_pods(cluster: TargetCluster, deployment: Deployment) -> int:
     workload = deployment.workload
     if workload.kind == "DaemonSet":
         return len(cluster.app_nodes)
@@ -326,7 +332,7 @@ def _last_warning(kube: Kube, deployment: Deployment) -> str:
     return deployment.redact(f"; Kubernetes reports {last.get('reason')}: {last.get('message')}")
 
 
-def _delete_objects(cluster: Target, kube: Kube, names: Sequence[ObjectName]) -> None:
+def _delete_objects(cluster: TargetCluster, kube: Kube, names: Sequence[ObjectName]) -> None:
     """Delete the objects in the reverse order of the record, and wait until they are gone."""
     api = KubeObjects(kube)
     objects = [name for name in reversed(names) if name.kind != "Namespace"]
@@ -338,10 +344,10 @@ def _delete_objects(cluster: Target, kube: Kube, names: Sequence[ObjectName]) ->
         partial(_delete_remaining, api, objects),
         partial(_delete_remaining_pods, kube),
         partial(_delete_remaining, api, namespaces),
-        partial(restart_if_changed, kube, names),
+        partial(restart_if_listeners_removed, kube, names),
     )
     for step in steps:
-        problem = poll_cluster(cluster, step, REMOVAL_TIMEOUT_S)
+        problem = wait_for_no_problem(cluster, step, REMOVAL_TIMEOUT_S)
         if problem:
             raise TimedOut(f"after {REMOVAL_TIMEOUT_S:.0f} s", problem)
 

@@ -157,7 +157,7 @@ def _adapt_to_lab(
     writers = writers.for_outputs(settings.http_outputs)
 
     # Route the outputs to the lab's servers.
-    settings.untested += shared_topic_sentences(settings.outputs, settings.lines_by_route)
+    settings.untested += shared_topic_sentences(settings.kafka_outputs, settings.lines_by_route)
     _collect_secrets(shipper)
     stand_in_for_brokers(draft, settings.brokers)
     stand_in_for_http_servers(shipper)
@@ -238,8 +238,8 @@ def _build_deployment(
         state_paths=pod.state_on_node(container, settings),
         metrics_port=settings.metrics_port,
         flush_s=settings.flush_s,
-        filters=sentences(settings.filters),
-        samples=settings.samples,
+        filters=sentences(settings.filter_notes),
+        samples=settings.has_sampler,
         rate_limit=min(settings.rate_limits, default=None),
         retry_pause_s=settings.retry_pause_s,
         line_age_s_max=None if shipper.program == OTHER_PROGRAM else settings.line_age_s_max,
@@ -263,7 +263,7 @@ def _build_deployment(
 def _counted_outputs(settings: Settings) -> tuple[Output, ...]:
     """Return the Kafka and HTTP outputs, merged where their lines cannot be told apart."""
     share_lines = settings.outputs_share_lines
-    kafka_outputs = separate_outputs(settings.outputs, share_lines=share_lines)
+    kafka_outputs = separate_outputs(settings.kafka_outputs, share_lines=share_lines)
     return kafka_outputs + separate_http_outputs(settings.http_outputs, share_lines=share_lines)
 
 

@@ -23,7 +23,7 @@ from lab.logs.destinations import receiver
 from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import HttpDestination, proxy_path
 from lab.logs.destinations.http_servers.plan import Layout, ServerPlan, plan_servers
-from lab.logs.destinations.installer import poll_cluster
+from lab.logs.destinations.installer import wait_for_no_problem
 from lab.logs.inputs import certificate_authority
 from tests.support.fakes import FakeCluster
 from tests.support.programs import require
@@ -180,7 +180,7 @@ def running_servers(folder, deployments):
                 assert process.poll() is None, (folder / f"{program}.log").read_text()
             kube.get(proxy_path(layout, "lab", "/ready"))
 
-        assert poll_cluster(FakeCluster(), check, 90) is None
+        assert wait_for_no_problem(FakeCluster(), check, 90) is None
         yield Servers(
             plan, HttpDestination(kube, SystemClock(), deployments, layout), processes, folder
         )

@@ -1,7 +1,7 @@
 """Defines what a shipper test needs from a server to which the shippers write.
 
 Every server is a `Destination`. Some scenarios need more, and apply only to a destination that is
-also `Recreatable` or `Rejecting`.
+also `HasTopics` or `Rejecting`.
 """
 
 from collections.abc import Mapping, Sequence
@@ -45,7 +45,7 @@ class Destination(Protocol):
 
 
 @runtime_checkable
-class Recreatable(Protocol):
+class HasTopics(Protocol):
     """Represents a destination whose topics can be deleted and created again."""
 
     def topic_ids(self) -> dict[str, str]:

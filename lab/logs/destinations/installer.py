@@ -20,7 +20,7 @@ from lab.logs.destinations.routes import Route
 POLL_S = 0.5
 
 
-class Target(Cluster, Protocol):
+class TargetCluster(Cluster, Protocol):
     """Represents the cluster that gets the shipper. `state` is its folder on this machine."""
 
     state: Path
@@ -48,10 +48,10 @@ class Installer(Protocol):
     def object_names(self) -> Sequence[ObjectName]:
         """Return the objects that `start` creates. The lab records them first, for the clean-up."""
 
-    def start(self, cluster: Target, kube: Kube) -> None:
+    def start(self, cluster: TargetCluster, kube: Kube) -> None:
         """Begin to start an empty server, and return without waiting."""
 
-    def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
         """Wait until the shippers can write to the server.
 
         Raises:
@@ -59,7 +59,9 @@ class Installer(Protocol):
         """
 
 
-def poll_cluster(cluster: Cluster, check: Callable[[], str | None], timeout_s: float) -> str | None:
+def wait_for_no_problem(
+    cluster: Cluster, check: Callable[[], str | None], timeout_s: float
+) -> str | None:
     """Repeat a check that returns a problem, such as "its pod is not ready", until it returns None.
 
     Return None on success, or the last problem at the time-out. An API server that is too busy to

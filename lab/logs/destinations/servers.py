@@ -13,7 +13,7 @@ from lab.logs.destinations.receiver import loki
 
 Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
 """A step of a test that needs a feature applies only to the servers that have it."""
-PORTS = ("9092", "9100:9299")
+IPTABLES_PORT_RANGES = ("9092", "9100:9299")
 """The pods of all servers listen on these ports, which are written as iptables takes them."""
 LINE_BYTES_MAX = 2**20
 """This is Kafka's limit. The lab expects no longer line to arrive at any server."""

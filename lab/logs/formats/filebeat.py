@@ -366,5 +366,5 @@ FILEBEAT = Format(
     default_config=f"{_HOME}/filebeat.yml",
     read=_read,
     output_example="`output.kafka` or `output.elasticsearch`",
-    base_options=("--path.config", "-path.config", "--path.home", "-path.home"),
+    base_folder_options=("--path.config", "-path.config", "--path.home", "-path.home"),
 )

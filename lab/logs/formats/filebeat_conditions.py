@@ -8,13 +8,13 @@ import re
 from collections.abc import Iterator
 from typing import Any
 
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches, undecidable
+from lab.logs.formats.pod_rules import PodCondition, all_of, any_of, field_matches, undecidable
 from lab.logs.formats.text import listed, section, sections, strings
 
 _ANY_VALUE = ""  # The empty pattern is found in every text.
 
 
-def condition_test(condition: Any) -> PodTest:
+def condition_test(condition: Any) -> PodCondition:
     """Return the test that a condition is true. With several operators, all must be true."""
     tests = []
     for operator, operand in section(condition).items():

@@ -16,7 +16,7 @@ from lab.logs.formats import fluent_bit_syntax as syntax
 from lab.logs.formats import http, kafka
 from lab.logs.formats.fluent_bit_indentation import check_indentation
 from lab.logs.formats.format import Format
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches, undecidable
+from lab.logs.formats.pod_rules import PodCondition, all_of, any_of, field_matches, undecidable
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import (
     Text,
@@ -167,13 +167,13 @@ def _read_filter(reader: Reader, settings: dict[str, Any], folder: str) -> None:
         reader.settings.add_rate_limit(lines_per_interval * intervals, interval_s * intervals)
 
 
-def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodTest:
+def _grep_keeps(reader: Reader, settings: dict[str, Any]) -> PodCondition:
     """Return the test for the pods that a grep filter keeps.
 
     Each `regex` or `exclude` rule is a field and a pattern: `$kubernetes['namespace_name'] ^shop$`.
     """
 
-    def tests_of(key: str) -> list[PodTest]:
+    def tests_of(key: str) -> list[PodCondition]:
         rules = map(reader.value, listed(settings.get(key)))
         return [field_matches(*split_first_word(rule)) for rule in rules]
 

@@ -16,7 +16,7 @@ from typing import Any
 from lab.logs.formats import http, kafka
 from lab.logs.formats.fluentd_syntax import Directive, parse_config
 from lab.logs.formats.format import Format
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, field_matches
+from lab.logs.formats.pod_rules import PodCondition, all_of, any_of, field_matches
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, listed, mistake, section, where
 from lab.logs.formats.tls import tls_settings
@@ -87,7 +87,7 @@ def _read_filter(reader: Reader, plugin: Text, directive: Directive) -> None:
         reader.settings.add_rate_limit(lines, window_s)
 
 
-def _grep_keeps(grep: Directive) -> PodTest:
+def _grep_keeps(grep: Directive) -> PodCondition:
     """Return the test for the pods that pass each <regexp>, <exclude>, <and> and <or> of a grep."""
     tests = []
     for part in grep.children:
@@ -101,7 +101,7 @@ def _grep_keeps(grep: Directive) -> PodTest:
     return all_of(tests)
 
 
-def _rule_matches(rule: Directive) -> PodTest:
+def _rule_matches(rule: Directive) -> PodCondition:
     pattern = str(rule.settings.get("pattern", ""))
     if ruby_literal := re.fullmatch(r"/(.*)/(i?)", pattern):  # An example is /^shop$/i.
         body, ignores_case = ruby_literal.groups()

@@ -33,7 +33,9 @@ class Format:
     folder_options: tuple[str, ...] = ()  # These name a folder of files, as --config-dir does.
     config_variables: tuple[str, ...] = ()  # These environment variables name files.
     folder_variable: str = ""  # This one names folders.
-    base_options: tuple[str, ...] = ()  # A relative config path starts in the first that is given.
+    base_folder_options: tuple[
+        str, ...
+    ] = ()  # A relative config path starts in the first that is given.
     working_folder_options: tuple[str, ...] = ()  # Included files are looked for there first.
 
     # The program's official image

@@ -81,7 +81,7 @@ def add_output(reader: Reader, output: KafkaOutput) -> None:
         _check_topics(output)
         topics = tuple(map(str, output.topics))
         settings.topics += topics
-        settings.outputs.append(Output(topics, output.route))
+        settings.kafka_outputs.append(Output(topics, output.route))
         settings.line_age_s_max = min(settings.line_age_s_max, output.line_age_s_max or math.inf)
         _warn_of_few_acks(reader, output)
 

@@ -17,7 +17,7 @@ from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
 from lab.logs.formats.otel_removed import removed_component_warnings
 from lab.logs.formats.pod_expressions import expression_test
-from lab.logs.formats.pod_rules import PodTest, any_of
+from lab.logs.formats.pod_rules import PodCondition, any_of
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, strings, where
 from lab.logs.formats.tls import tls_settings
@@ -154,7 +154,7 @@ def _read_processor(reader: Reader, processor: _Component) -> None:
         reader.require_variable(reader.value(variable))
 
 
-def _filter_keeps(conditions: Any, settings: dict[str, Any]) -> PodTest | None:
+def _filter_keeps(conditions: Any, settings: dict[str, Any]) -> PodCondition | None:
     """Return the test for the pods that a filter keeps, or None if no condition tells that."""
     tests = [expression_test(condition) for condition in strings(conditions)]
     if not tests or "drop_ratio" in settings:

@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.logs.formats.pod_rules import (
+    PodCondition,
     PodField,
-    PodTest,
     Truth,
     all_hold,
     compiled,
@@ -63,7 +63,7 @@ class _Translation:
     texts: tuple[str, ...]
 
 
-def expression_test(source: str) -> PodTest:
+def expression_test(source: str) -> PodCondition:
     """Return the test that a condition is true."""
     translation = _translate(source)
     fields = tuple(dict.fromkeys(translation.fields.values()))
@@ -81,7 +81,7 @@ def expression_test(source: str) -> PodTest:
         except RecursionError:
             return None
 
-    return PodTest(holds, fields, translation.texts)
+    return PodCondition(holds, fields, translation.texts)
 
 
 def _translate(source: str) -> _Translation:

@@ -1,7 +1,7 @@
 """Describes the rules by which a shipper's config keeps or drops the lines of a pod.
 
 The lab's own pods, the *writers*, produce the log lines of a test. Before it starts, the lab checks
-whether the config would ignore them. Each parser translates its filters into a `PodTest` for that:
+whether the config would ignore them. Each parser turns its filters into a `PodCondition` for that:
 
     in_shop = field_matches("$kubernetes['namespace_name']", "^shop$")
     in_shop.negated().holds(writers)  # True, unless the writers run in the namespace shop
@@ -75,7 +75,7 @@ class PodField(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class PodTest:
+class PodCondition:
     """A condition on a pod's metadata.
 
     Args:
@@ -88,15 +88,15 @@ class PodTest:
     fields: tuple[PodField, ...] = ()
     texts: tuple[str, ...] = ()
 
-    def negated(self) -> "PodTest":
-        return PodTest(lambda writers: negate(self.holds(writers)), self.fields, self.texts)
+    def negated(self) -> "PodCondition":
+        return PodCondition(lambda writers: negate(self.holds(writers)), self.fields, self.texts)
 
 
 class PodRule(NamedTuple):
     """Holds a filter's name with its place, and the test for the pods whose lines it keeps."""
 
     title: Text
-    keeps: PodTest
+    keeps: PodCondition
 
 
 def with_underscores(key: str) -> str:
@@ -119,12 +119,12 @@ def pod_field(path: str) -> PodField | None:
     return None
 
 
-def undecidable(fields: tuple[PodField, ...] = ()) -> PodTest:
+def undecidable(fields: tuple[PodField, ...] = ()) -> PodCondition:
     """Return a test whose result is always unknown, and which is known to look at `fields`."""
-    return PodTest(lambda _: None, fields)
+    return PodCondition(lambda _: None, fields)
 
 
-def opaque_rule_test(rule: str) -> PodTest:
+def opaque_rule_test(rule: str) -> PodCondition:
     """Return the undecidable test for a script or setting that the lab cannot interpret.
 
     If the rule mentions `container_name`, its fields are the kinds of metadata that it mentions.
@@ -162,19 +162,21 @@ def all_hold(results: Iterable[Truth]) -> Truth:
     return None if None in distinct else True
 
 
-def all_of(tests: Sequence[PodTest]) -> PodTest:
+def all_of(tests: Sequence[PodCondition]) -> PodCondition:
     """Return the test that holds if all of these tests do."""
     fields = tuple(dict.fromkeys(chain.from_iterable(test.fields for test in tests)))
     texts = tuple(chain.from_iterable(test.texts for test in tests))
-    return PodTest(lambda writers: all_hold(test.holds(writers) for test in tests), fields, texts)
+    return PodCondition(
+        lambda writers: all_hold(test.holds(writers) for test in tests), fields, texts
+    )
 
 
-def any_of(tests: Sequence[PodTest]) -> PodTest:
+def any_of(tests: Sequence[PodCondition]) -> PodCondition:
     """Return the test that holds if one of these tests does."""
     return all_of([test.negated() for test in tests]).negated()
 
 
-def field_matches(path: str, pattern: str) -> PodTest:
+def field_matches(path: str, pattern: str) -> PodCondition:
     """Return the test that a record has a field at this path, in which the pattern is found."""
     field = pod_field(path)
     if field is None:
@@ -187,4 +189,4 @@ def field_matches(path: str, pattern: str) -> PodTest:
         value = field.value_of(writers)
         return value is not None and bool(expression.search(value))
 
-    return PodTest(holds, (field,), (pattern,))
+    return PodCondition(holds, (field,), (pattern,))

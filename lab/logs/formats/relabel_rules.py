@@ -18,9 +18,9 @@ from typing import Any, Self
 from lab.logs.formats.alloy_syntax import COMPUTED
 from lab.logs.formats.pod_rules import (
     FieldKind,
+    PodCondition,
     PodField,
     PodRule,
-    PodTest,
     Truth,
     compiled,
     with_underscores,
@@ -98,7 +98,7 @@ def pod_rules(rules: Sequence[Rule]) -> Iterator[PodRule]:
         if rule.action in ("keep", "drop") and fields:
             keeps = partial(_keeps, rule, earlier_rules)
             patterns = tuple(step.regex or "" for step in (rule, *reversed(earlier_rules)))
-            test = PodTest(keeps, tuple(dict.fromkeys(fields)), patterns)
+            test = PodCondition(keeps, tuple(dict.fromkeys(fields)), patterns)
             yield PodRule(Text(f"{rule.action} rule", rule.place), test)
         elif rule.target_label:
             fields_by_label.setdefault(rule.target_label, []).extend(fields)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from lab.logs.deployment import BrokerAddress, Output, RateLimit
-from lab.logs.formats.pod_rules import PodRule, PodTest, opaque_rule_test
+from lab.logs.formats.pod_rules import PodCondition, PodRule, opaque_rule_test
 from lab.logs.formats.text import Text, where
 
 TlsRole = Literal["ca", "certificate", "key"]
@@ -75,13 +75,15 @@ class Settings:
     state_files: list[str] = field(default_factory=list)
 
     # Filters
-    filters: list[str] = field(default_factory=list)  # Each sentence names one that drops lines.
+    filter_notes: list[str] = field(
+        default_factory=list
+    )  # Each sentence names one that drops lines.
     pod_rules: list[PodRule] = field(default_factory=list)  # These depend on a pod's metadata.
-    samples: bool = False  # A filter may drop lines by chance or by a count.
+    has_sampler: bool = False  # A filter may drop lines by chance or by a count.
     rate_limits: list[RateLimit] = field(default_factory=list)
 
     # Outputs to Kafka
-    outputs: list[Output] = field(default_factory=list)
+    kafka_outputs: list[Output] = field(default_factory=list)
     brokers: list[BrokerAddress] = field(default_factory=list)
     topics: list[str] = field(default_factory=list)  # `*` is a part that is computed at run time.
 
@@ -143,7 +145,7 @@ class Settings:
         rule: Any = "",
         *,
         samples: bool = False,
-        keeps: PodTest | None = None,
+        keeps: PodCondition | None = None,
     ) -> None:
         """Record a setting that drops lines on purpose.
 
@@ -154,8 +156,8 @@ class Settings:
             samples: whether the filter may be a sampler.
             keeps: tests whether the filter keeps a pod's lines, if the parser can tell.
         """
-        self.filters.append(f"The {title} ({where(place)}) can drop lines on purpose.")
-        self.samples |= samples
+        self.filter_notes.append(f"The {title} ({where(place)}) can drop lines on purpose.")
+        self.has_sampler |= samples
 
         keeps = keeps or opaque_rule_test(str(rule))
         if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from lab.logs.formats.pod_expressions import expression_test
-from lab.logs.formats.pod_rules import PodTest, all_of, any_of, pod_field, undecidable
+from lab.logs.formats.pod_rules import PodCondition, all_of, any_of, pod_field, undecidable
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(
@@ -33,7 +33,7 @@ _Aliases = dict[str, str]
 """This maps a variable to the source of its value: {"ns": "(.kubernetes.pod_namespace)"}."""
 
 
-def script_keeps(source: str) -> PodTest:
+def script_keeps(source: str) -> PodCondition:
     """Return the test that a script does not abort. Its result is unknown for a complex script."""
     words = [word for word in _WORD.findall(source) if not word.startswith("#")]
     if len(words) > _WORDS_MAX:
@@ -49,14 +49,14 @@ def script_keeps(source: str) -> PodTest:
     return keeps
 
 
-def _block_aborts(block: _Words, aliases: _Aliases) -> PodTest:
+def _block_aborts(block: _Words, aliases: _Aliases) -> PodCondition:
     aborting = (statement for statement in _statements(block) if "abort" in statement)
     return any_of([_statement_aborts(statement, aliases) for statement in aborting])
 
 
-def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodTest:
+def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodCondition:
     if statement[0] == "abort":
-        return PodTest(lambda _: True)
+        return PodCondition(lambda _: True)
     if statement[0] == "{":
         body, _ = _split_block(statement)
         return _block_aborts(body, aliases)

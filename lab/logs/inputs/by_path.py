@@ -30,7 +30,7 @@ from lab.logs.inputs.manifests import (
     shown_path,
 )
 from lab.logs.inputs.overlay import exists
-from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
+from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_if_fleet_bundle
 from lab.logs.inputs.wrappers.helmfile import HELMFILE_NAMES, is_helmfile, render_helmfile
 from lab.logs.inputs.wrappers.kustomization import refers_to, render_kustomization
 from lab.logs.inputs.wrappers.kustomize_charts import GENERATOR_KIND
@@ -68,7 +68,7 @@ def read_path(name: str, path: Path, renderer: Renderer) -> Draft:
     for helmfile in (path, *(path / usual for usual in HELMFILE_NAMES)):
         if helmfile.name in HELMFILE_NAMES and exists(helmfile):
             file = None if helmfile.is_dir() else read_text_file(helmfile, shown_path(helmfile))
-            return renderer.draft([render_helmfile(helmfile, file, renderer)], name)
+            return renderer.build_draft([render_helmfile(helmfile, file, renderer)], name)
     return _read_folder(paths.expand_user(name), renderer)
 
 
@@ -93,31 +93,35 @@ def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
 
     _refuse_chart_options(renderer)
     path = paths.project() / configs[stock]
-    return wrap_config(read_text_file(path, configs[stock]), path.parent, renderer.source, stock)
+    return wrap_config(
+        read_text_file(path, configs[stock]), path.parent, renderer.user_input, stock
+    )
 
 
 def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Draft:
     """Read a helmfile, manifests or a config. A config's deployment gets the `name`."""
     other_languages.refuse_other_language(file)
     if is_helmfile(file):
-        return renderer.draft([render_helmfile(path, file, renderer)], file.label)
+        return renderer.build_draft([render_helmfile(path, file, renderer)], file.label)
     if has_objects(file):
         return _read_manifest_file(file, path, renderer)
 
-    refuse_fleet_bundle(file)
+    refuse_if_fleet_bundle(file)
     _refuse_chart_options(renderer)
     if _is_values_file(file):
         cause = "it has the values of a Helm chart, and the chart is missing"
-        advice = f"name the chart as for helm: lab shipper test REPO/CHART -f {renderer.wrapper}"
+        advice = (
+            f"name the chart as for helm: lab shipper test REPO/CHART -f {renderer.wrapper_path}"
+        )
         raise Refused(f"use {file.label}", cause, advice)
-    return wrap_config(file, paths.expand_user(file.label).parent, renderer.source, name)
+    return wrap_config(file, paths.expand_user(file.label).parent, renderer.user_input, name)
 
 
 def _read_folder(folder: Path, renderer: Renderer) -> Draft:
     """Read the manifests in a folder, as `kubectl apply -f` does, or else its main config."""
     for name in FLEET_NAMES:
         if exists(folder / name):
-            refuse_fleet_bundle(read_text_file(folder / name, str(folder / name)))
+            refuse_if_fleet_bundle(read_text_file(folder / name, str(folder / name)))
 
     files = _read_files_in(folder)
     manifests = [file for file in files if has_objects(file)]
@@ -125,7 +129,7 @@ def _read_folder(folder: Path, renderer: Renderer) -> Draft:
         config = _main_config(folder, files)
         return _read_file(config, Path(config.label), renderer, Path(config.label).stem)
 
-    draft = _read_manifests(manifests, renderer.wrapper, renderer)
+    draft = _read_manifests(manifests, renderer.wrapper_path, renderer)
     for file in files:
         if file not in manifests:
             draft.left_out.append(
@@ -197,9 +201,9 @@ def _read_manifests(
     files: Sequence[TextFile], label: str, renderer: Renderer, wrapper_names: Sequence[str] = ()
 ) -> Draft:
     files = unwrap(files, renderer, wrapper_names)
-    if not renderer.tested:
+    if not renderer.shipper_release:
         _refuse_chart_options(renderer)
-    return renderer.draft(files, label)
+    return renderer.build_draft(files, label)
 
 
 def _is_values_file(file: TextFile) -> bool:
@@ -217,13 +221,13 @@ def _is_values_file(file: TextFile) -> bool:
 
 def _refuse_chart_options(renderer: Renderer) -> None:
     """Refuse the options that apply only to a chart, for an input that has none."""
-    name = renderer.wrapper
-    if renderer.chart:
+    name = renderer.wrapper_path
+    if renderer.user_chart:
         advice = f"give it alone: lab shipper test {shlex.quote(name)}"
         raise Refused(f"use {name} as values", "it installs no Helm chart", advice)
-    if renderer.values or renderer.source.version:
-        subject = "values files are" if renderer.values else "a version is"
+    if renderer.user_values or renderer.user_input.version:
+        subject = "values files are" if renderer.user_values else "a version is"
         advice = "give the chart's folder, its archive, REPO/NAME or oci://..."
         raise Refused(f"use {name}", f"{subject} for a Helm chart, and {name} is not one", advice)
-    if renderer.source.release and not renderer.repository.objects:
+    if renderer.user_input.release and not renderer.repository.objects:
         raise Refused(f"use {name}", "it has no Helm release", "leave out --release")

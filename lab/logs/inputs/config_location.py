@@ -123,7 +123,7 @@ def _search_for_default(command: CommandLine, config_format: Format) -> _Search:
 
 def _base_folder(arguments: Sequence[str], config_format: Format) -> str:
     """Return the folder that an option sets as the start of relative paths, or an empty text."""
-    for option in config_format.base_options:
+    for option in config_format.base_folder_options:
         if folders := list(option_values(arguments, [option])):
             return folders[0]
     return ""

@@ -24,8 +24,8 @@ from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.release import ARCHIVE_SUFFIXES, Release, is_local
 from lab.logs.inputs.wrappers.candidates import UnknownRelease
-from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_fleet_bundle
-from lab.logs.inputs.wrappers.objects import generated_wrappers, unwrap
+from lab.logs.inputs.wrappers.fleet import FLEET_NAMES, refuse_if_fleet_bundle
+from lab.logs.inputs.wrappers.objects import generated_wrapper_names, unwrap
 from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
 from lab.logs.inputs.wrappers.repository import Repository
 
@@ -42,10 +42,10 @@ def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) ->
             return generated
         raise
 
-    if source.release and (names := generated_wrappers(renderer)):
+    if source.release and (names := generated_wrapper_names(renderer)):
         if generated := _read_generated_release(source, helm, kubectl):
             return generated
-        if not renderer.wrapper:
+        if not renderer.wrapper_path:
             renderer.warnings.append(
                 f"--release {source.release} only names the outer release, "
                 f"which generates {join_with_and(names)}."
@@ -87,7 +87,14 @@ def _read_as_given(
     path = paths.expand_user(name or local_chart).absolute()
     repository = _repository_around(path, extra.manifests)
     renderer = Renderer(
-        source, helm, kubectl, name, repository, chart, extra.values, added=extra.manifests
+        source,
+        helm,
+        kubectl,
+        name,
+        repository,
+        chart,
+        extra.values,
+        extra_manifests=extra.manifests,
     )
 
     draft = _read_chart(renderer) if chart and not name else read_path(name, path, renderer)
@@ -107,7 +114,7 @@ def _refuse_unusable_files(extra: ExtraFiles, chart: str) -> None:
         advice = f"give it alone, or its kustomization: lab shipper test {name}"
         raise Refused(f"use {name} as values", cause, advice)
     for file in extra.values:
-        refuse_fleet_bundle(file, chart)
+        refuse_if_fleet_bundle(file, chart)
 
 
 def _repository_around(path: Path, manifests: Sequence[TextFile]) -> Repository:
@@ -129,7 +136,7 @@ def _read_generated_release(
         draft, renderer = _read_as_given(source.model_copy(update={"release": ""}), helm, kubectl)
     except Refused:
         return None
-    if source.release not in generated_wrappers(renderer):
+    if source.release not in generated_wrapper_names(renderer):
         return None
     return _follow_wrappers(draft, renderer, source.release)
 
@@ -140,14 +147,14 @@ def _follow_wrappers(draft: Draft, renderer: Renderer, release: str = "") -> Dra
     If the user has named a generated `release`, it is followed even past a DaemonSet.
     """
     has_shipper = draft.of_kind("DaemonSet") and not release
-    if not generated_wrappers(renderer) or has_shipper:
+    if not generated_wrapper_names(renderer) or has_shipper:
         return draft
     if len(renderer.unwrapped) >= WRAPPERS_MAX:
         cause = f"more than {WRAPPERS_MAX} wrappers generate each other"
         raise Refused(f"use {draft.label}", cause, "give the shipper's own wrapper")
 
     inner = renderer.for_generated_wrapper(draft.label, release)
-    generated = inner.draft(unwrap(renderer.files, inner), draft.label)
+    generated = inner.build_draft(unwrap(renderer.files, inner), draft.label)
     generated.content += draft.content
     if draft.kind == "chart":
         generated.kind = "chart"
@@ -155,8 +162,8 @@ def _follow_wrappers(draft: Draft, renderer: Renderer, release: str = "") -> Dra
 
 
 def _read_chart(renderer: Renderer) -> Draft:
-    source = renderer.source
-    chart = renderer.chart
+    source = renderer.user_input
+    chart = renderer.user_chart
     if not source.values and any(exists(Path(chart, name)) for name in FLEET_NAMES):
         renderer.warnings.append(
             "The lab does not read the fleet.yaml of Rancher Fleet in this chart. "
@@ -171,12 +178,12 @@ def _read_chart(renderer: Renderer) -> Draft:
     namespaces = {str(namespace) for namespace in named if namespace}
     if len(namespaces) == 1:
         release.namespace = namespaces.pop()
-    draft = renderer.draft([renderer.render_tested(release)], release.label)
+    draft = renderer.build_draft([renderer.render_shipper(release)], release.label)
 
     # A chart may render random values, so its files make a better digest than its output.
     if is_local(chart):
         draft.content = list(chart_content(Path(chart)))
         for config_map in draft.of_kind("ConfigMap"):
             draft.content += [text.encode() for text in config_map.get("data", {}).values()]
-        draft.content += [file.text.encode() for file in renderer.values]
+        draft.content += [file.text.encode() for file in renderer.user_values]
     return draft

@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from lab.core.errors import Refused
-from lab.logs.formats.pod_rules import PodField, PodRule, PodTest
+from lab.logs.formats.pod_rules import PodCondition, PodField, PodRule
 from lab.logs.writer_pods import LAB_NAMESPACE, LABELLED_NAMESPACE, NAME_LABEL, WriterPods
 
 Route = Sequence[PodRule]
@@ -64,7 +64,7 @@ def words_in(texts: Sequence[str]) -> list[str]:
     return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for word in words]
 
 
-def _proposals(test: PodTest, writers: WriterPods) -> Iterator[WriterPods]:
+def _proposals(test: PodCondition, writers: WriterPods) -> Iterator[WriterPods]:
     """Yield the writers with the test's words in one of its fields, then in two, then in three."""
     words = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
     settable = list(filter(has_option, test.fields))[:6]

@@ -20,7 +20,7 @@ from lab.logs.destinations.destination import Rejecting
 from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import HttpDestination
 from lab.logs.destinations.http_servers.plan import plan_servers
-from lab.logs.destinations.servers import PORTS, SERVERS
+from lab.logs.destinations.servers import IPTABLES_PORT_RANGES, SERVERS
 from lab.runner.injection import undo_commands
 from tests.support.fakes import FakeAgent, FakeClock, FakeCluster, FakeProgress
 from tests.support.loopback_servers import shipper
@@ -215,7 +215,7 @@ def test_cutting_off_the_servers_ports_covers_the_last_frontend():
     plan = plan_servers(
         [shipper("a", *(("json", replace(NAMED, port=port)) for port in range(100)))]
     )
-    assert PORTS[-1].endswith(f":{plan.frontends[-1].port}")
+    assert IPTABLES_PORT_RANGES[-1].endswith(f":{plan.frontends[-1].port}")
 
 
 def test_another_process_can_heal_the_faults():

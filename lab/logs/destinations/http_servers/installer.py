@@ -18,7 +18,7 @@ from lab.logs.deployment import Deployment
 from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import proxy_path
 from lab.logs.destinations.http_servers.plan import POD_NAME, plan_servers
-from lab.logs.destinations.installer import Target, poll_cluster
+from lab.logs.destinations.installer import TargetCluster, wait_for_no_problem
 
 START_TIMEOUT_S = 180.0
 """OpenSearch starts in 10 s, and takes four times as long on a saturated machine."""
@@ -39,7 +39,7 @@ class HttpInstaller:
         self.routes = self._plan.routes
         self.programs = self._plan.programs
 
-    def start(self, cluster: Target, kube: Kube) -> None:
+    def start(self, cluster: TargetCluster, kube: Kube) -> None:
         files = pod.config_files(self._plan, _source_addresses(cluster, kube))
         kube.apply_secret(POD_NAME, {name: SecretStr(text) for name, text in files.items()})
 
@@ -47,13 +47,15 @@ class HttpInstaller:
         objects.create(pod.code_config_map())
         objects.create(pod.pod_of(self._plan))
 
-    def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
         """Wait until the receiver reaches all other programs."""
         programs = join_with_and(self.programs)
         title = "Starting the servers for the shipper's outputs"
         with progress.step(title, START_TIMEOUT_S) as step:
             step.set_detail(programs)
-            problem = poll_cluster(cluster, lambda: self._why_not_ready(kube), START_TIMEOUT_S)
+            problem = wait_for_no_problem(
+                cluster, lambda: self._why_not_ready(kube), START_TIMEOUT_S
+            )
             if problem:
                 failure = f"after {START_TIMEOUT_S:.0f} s waiting for {programs}"
                 raise TimedOut(failure, problem, "lab status; then run again")
@@ -81,7 +83,7 @@ class HttpInstaller:
         return None
 
 
-def _source_addresses(cluster: Target, kube: Kube) -> dict[str, list[str]]:
+def _source_addresses(cluster: TargetCluster, kube: Kube) -> dict[str, list[str]]:
     """Return the addresses and ranges from which each node's requests can come."""
     sources = {node: [cidr] for node, cidr in cluster.pod_cidrs.items()}
 

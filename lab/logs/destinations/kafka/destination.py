@@ -25,7 +25,7 @@ _retry_if_unavailable = retry(
 
 
 class KafkaDestination:
-    """Implements `Destination` and `Recreatable` for the Kafka outputs of some deployments."""
+    """Implements `Destination` and `HasTopics` for the Kafka outputs of some deployments."""
 
     title = "Kafka"
 

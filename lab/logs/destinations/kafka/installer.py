@@ -16,7 +16,7 @@ from lab.adapters.kube_objects import ObjectName
 from lab.core.errors import Refused, TimedOut
 from lab.core.progress import Progress
 from lab.logs.deployment import Deployment
-from lab.logs.destinations.installer import Target, is_ready, poll_cluster
+from lab.logs.destinations.installer import TargetCluster, is_ready, wait_for_no_problem
 from lab.logs.destinations.kafka import listeners
 
 KAFKA_TIMEOUT_S = 120.0
@@ -47,7 +47,7 @@ class KafkaInstaller:
         self._topics = {topic for deployment in deployments for topic in deployment.topic_names}
         self._deleted_pod_uids: set[str] = set()  # An old pod may still be ready for a moment.
 
-    def start(self, cluster: Target, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
+    def start(self, cluster: TargetCluster, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
         files = listeners.secret_files(self._plan)
         secrets = {name: SecretStr(text) for name, text in files.items()}
         kube.apply_secret(listeners.SECRET_NAME, secrets)
@@ -55,13 +55,13 @@ class KafkaInstaller:
         self._deleted_pod_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
         kube.delete_pods(_KAFKA_PODS)
 
-    def wait_until_ready(self, progress: Progress, cluster: Target, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
         """Wait until a new pod of Kafka answers, and add the users and topics."""
         _require_configurable_kafka(kube)
 
         with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
             check = partial(self._why_not_ready, cluster, kube)
-            if problem := poll_cluster(cluster, check, KAFKA_TIMEOUT_S):
+            if problem := wait_for_no_problem(cluster, check, KAFKA_TIMEOUT_S):
                 advice = "lab status; to start over: lab down && lab up"
                 raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, advice)
 
@@ -72,7 +72,7 @@ class KafkaInstaller:
                 )
             broker.create_topics(sorted(self._topics), REQUEST_TIMEOUT_S)
 
-    def _why_not_ready(self, cluster: Target, kube: Kube) -> str | None:
+    def _why_not_ready(self, cluster: TargetCluster, kube: Kube) -> str | None:
         """Say why the new Kafka cannot be used yet, or return None."""
         ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
         if not ready_uids - self._deleted_pod_uids:
@@ -90,7 +90,7 @@ def _require_configurable_kafka(kube: Kube) -> None:
         raise Refused("add listeners to Kafka", cause, "lab down && lab up")
 
 
-def restart_if_changed(kube: Kube, removed: Sequence[ObjectName]) -> None:
+def restart_if_listeners_removed(kube: Kube, removed: Sequence[ObjectName]) -> None:
     """Reset Kafka with a new pod, if the clean-up has `removed` the Secret with its listeners."""
     if _LISTENERS_SECRET in removed:
         kube.delete_pods(_KAFKA_PODS)

@@ -52,7 +52,7 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
     """Return what Argo CD would install, except other charts. Set the renderer's namespace."""
     name = section(item, "metadata").get("name")
     if item["kind"] == "ApplicationSet":
-        command = f"argocd appset generate {renderer.wrapper} -o yaml | lab shipper test -"
+        command = f"argocd appset generate {renderer.wrapper_path} -o yaml | lab shipper test -"
         cause = "the lab does not run its generators"
         raise Refused(f"use the ApplicationSet {name}", cause, f"let Argo CD run them: {command}")
 
@@ -65,7 +65,7 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
     for source in sources:
         if source is shipper_source:
             release = _ChartSource(application, source, renderer).build_release()
-            files.append(renderer.render_tested(release))
+            files.append(renderer.render_shipper(release))
         elif source in chart_sources:
             chart = source.chart or source.path
             renderer.notes.append(f"The chart {chart} of {application.label} is not installed.")
@@ -73,7 +73,9 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
             files += _read_folder(application, source, renderer)
 
     destination = application.spec.destination
-    renderer.namespace = renderer.source.namespace or destination.namespace or renderer.namespace
+    renderer.namespace = (
+        renderer.user_input.namespace or destination.namespace or renderer.namespace
+    )
     return files
 
 
@@ -99,7 +101,7 @@ def _has_chart(source: Source, renderer: Renderer) -> bool:
         return True
     # A folder that the working copy lacks is taken for the chart that the user gives.
     folder = _local_folder(source, renderer)
-    return is_local(str(folder)) if folder else bool(renderer.chart)
+    return is_local(str(folder)) if folder else bool(renderer.user_chart)
 
 
 def _choose_chart(
@@ -152,7 +154,7 @@ class _ChartSource:
             release.version = source.target_revision
         elif self._folder and is_local(str(self._folder)):
             release.chart = str(self._folder)
-        elif not self._renderer.chart:
+        elif not self._renderer.user_chart:
             cause = f"its source is {source.location}, and this working copy has no chart there"
             raise self._renderer.missing_chart(release.label, cause)
 

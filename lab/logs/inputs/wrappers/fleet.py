@@ -17,7 +17,7 @@ FLEET_NAMES = ("fleet.yaml", "fleet.yml")
 _FLEET_KEY = re.compile(r"(?m)^(?:defaultNamespace|targetCustomizations):")
 
 
-def refuse_fleet_bundle(file: TextFile, chart: str = "") -> None:
+def refuse_if_fleet_bundle(file: TextFile, chart: str = "") -> None:
     """Refuse a file of Fleet that installs a chart. The user may have given a `chart` beside it."""
     if posixpath.basename(file.label) not in FLEET_NAMES and not _FLEET_KEY.search(file.text):
         return

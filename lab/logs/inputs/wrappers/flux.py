@@ -1,7 +1,7 @@
 """Renders a HelmRelease of Flux (https://fluxcd.io/flux/components/helm/helmreleases).
 
 A HelmRelease refers to other objects, such as the HelmRepository that has its chart. The lab looks
-for them in the user's working copy. If the user gives a chart (`renderer.chart`), that replaces the
+for them in the user's working copy. If the user gives a chart, that replaces the
 HelmRelease's own, so the chart's source need not be found.
 """
 
@@ -86,7 +86,7 @@ def render_helm_release(item: Object, renderer: Renderer) -> TextFile:
 
     chart = _read_chart_spec(release, helm_release, renderer)
     release.version = chart.version
-    if not renderer.chart:
+    if not renderer.user_chart:
         _set_chart(release, chart, helm_release, renderer)
 
     _add_values_files(release, chart, renderer)
@@ -96,7 +96,7 @@ def render_helm_release(item: Object, renderer: Renderer) -> TextFile:
     origin = Origin("HelmRelease", metadata.name, ("spec", "values"))
     release.values.append(inline_values(spec.values, label, origin))
 
-    rendered = renderer.render_tested(release)
+    rendered = renderer.render_shipper(release)
     for step in spec.post_renderers:
         rendered = patched(rendered, step.kustomize, f"the postRenderers of {label}", renderer)
     return rendered
@@ -142,7 +142,7 @@ def _referenced_spec(
     namespace = reference.namespace or helm_release.metadata.namespace
     if found := renderer.repository.find_object(reference.kind, reference.name, namespace):
         return section(substitute(found.item, found.item, renderer), "spec")
-    if renderer.chart:
+    if renderer.user_chart:
         return {}
     cause = f"neither the input nor its repository has the {reference.kind} {reference.name}"
     raise renderer.missing_chart(release.label, cause)

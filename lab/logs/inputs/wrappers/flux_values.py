@@ -109,9 +109,9 @@ class ValuesFrom:
         else:
             reason = f"it has no usable key {reference.values_key} in {found.file}"
 
-        arguments = self.renderer.wrapper
-        if self.renderer.chart:
-            arguments = f"{self.renderer.source.path} -f {self.renderer.wrapper}"
+        arguments = self.renderer.wrapper_path
+        if self.renderer.user_chart:
+            arguments = f"{self.renderer.user_input.path} -f {self.renderer.wrapper_path}"
         cause = f"it takes values from {reference.label}, and {reason}"
         advice = f"lab shipper test {arguments} -f <({command})"
         return Refused(f"use {self.release.label}", cause, advice)

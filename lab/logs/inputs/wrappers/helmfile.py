@@ -111,7 +111,7 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
     chosen = renderer.choose(candidates)
     folder, state, entry = chosen.content
 
-    label = f"the release {chosen.name} in {renderer.wrapper}"
+    label = f"the release {chosen.name} in {renderer.wrapper_path}"
     command = f"helmfile --file {shown_path(path)} --selector name={chosen.name} template"
     advice = f"let helmfile render it: {command} | lab shipper test -"
     for field in _UNSUPPORTED_FIELDS:
@@ -122,14 +122,14 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
     namespace = written.namespace or state.namespace
     release = Release(label, written.chart, written.name, namespace, advice=renderer.chart_advice)
     _set_chart(release, written, state, folder)
-    if Path(release.chart).is_absolute() and not release.is_local and not renderer.chart:
+    if Path(release.chart).is_absolute() and not release.is_local and not renderer.user_chart:
         cause = f"{written.chart} is not a chart"
         raise Refused(f"use {label}", cause, f"correct the path, or {advice}")
 
     _add_values(release, written, state, folder, renderer)
     _add_settings(release, "--set", written.settings, folder)
     _add_settings(release, "--set-string", written.set_string, folder)
-    return renderer.render_tested(release)
+    return renderer.render_shipper(release)
 
 
 def _needs_helmfile(file: TextFile) -> bool:
@@ -160,9 +160,9 @@ def _run_helmfile_build(path: Path, renderer: Renderer) -> list[_StateFile]:
             f"or give the output of: helmfile --file {name} template",
         )
 
-    argv = [str(program), f"--file={path}", f"--helm-binary={renderer.helm()}", "--quiet"]
-    if renderer.source.release:
-        argv.append(f"--selector=name={renderer.source.release}")
+    argv = [str(program), f"--file={path}", f"--helm-binary={renderer.find_helm()}", "--quiet"]
+    if renderer.user_input.release:
+        argv.append(f"--selector=name={renderer.user_input.release}")
     argv += ["build", "--embed-values"]
     result = shell.run_unchecked(argv, timeout_s=RENDER_TIMEOUT_S, env={"KUBECONFIG": os.devnull})
     if result.code:

@@ -82,7 +82,7 @@ def _kustomize(
     """Run kustomize. Its error is shown without `hidden_prefix`, the path of a temporary copy."""
     # Flux allows files outside the kustomization's folder, so repositories rely on it.
     unrestricted = "--load-restrictor=LoadRestrictionsNone"
-    argv = [str(renderer.kubectl()), "kustomize", unrestricted, str(folder)]
+    argv = [str(renderer.find_kubectl()), "kustomize", unrestricted, str(folder)]
     result = shell.run_unchecked(argv, timeout_s=manifests.RENDER_TIMEOUT_S)
     if not result.code:
         return TextFile("", label, result.out)

@@ -115,7 +115,7 @@ def render_charts(trees: dict[Path, Tree], renderer: Renderer) -> dict[Path, lis
 
 
 def _has_user_options(renderer: Renderer) -> bool:
-    return renderer.has_chart_options or bool(renderer.source.set_values)
+    return renderer.has_chart_options or bool(renderer.user_input.set_values)
 
 
 def _choose_shipper(candidates: list[Candidate[_Entry]], renderer: Renderer) -> _Entry | None:
@@ -124,7 +124,7 @@ def _choose_shipper(candidates: list[Candidate[_Entry]], renderer: Renderer) -> 
     Raises:
         Refused: the choice is unclear, and the user has given an option for it, such as --release.
     """
-    if renderer.tested:
+    if renderer.shipper_release:
         return None
     try:
         return renderer.choose(candidates).content
@@ -148,12 +148,12 @@ def _render_entries(
 
 
 def _render_shipper(entry: _Entry, renderer: Renderer) -> TextFile:
-    release = _build_release(entry, renderer, is_replaced=bool(renderer.chart))
-    output = renderer.render_tested(release)
+    release = _build_release(entry, renderer, is_replaced=bool(renderer.user_chart))
+    output = renderer.render_shipper(release)
 
     if "DaemonSet" not in output.text and not _has_user_options(renderer):
         # Take the choice back, because the shipper may be among the plain resources.
-        renderer.tested = None
+        renderer.shipper_release = None
         renderer.namespace = ""
     return output
 
@@ -192,7 +192,7 @@ def _values(
     def read(name: str) -> TextFile:
         if "://" in name:
             cause = "one of its values files is a URL, which the lab does not read"
-            command = f"kustomize build --enable-helm {renderer.wrapper} | lab shipper test -"
+            command = f"kustomize build --enable-helm {renderer.wrapper_path} | lab shipper test -"
             advice = f"let kustomize render it: {command}"
             raise Refused(f"use the chart {release.label}", cause, advice)
         return read_text_file(folder / name, shown_path(folder / name))
@@ -211,6 +211,8 @@ def _values(
     else:
         # With `merge` the file wins, and by default it is the chart's own.
         if not files:
-            files = listed(charts.read_from_chart(release, "values.yaml", str(renderer.helm())))
+            files = listed(
+                charts.read_from_chart(release, "values.yaml", str(renderer.find_helm()))
+            )
         values = [inline, *files]
     return [*values, *map(read, entry.additional_values_files)]

@@ -30,10 +30,10 @@ def wrappers_in(files: Sequence[TextFile]) -> list[Candidate[Object]]:
     return releases + applications
 
 
-def generated_wrappers(renderer: Renderer) -> list[str]:
+def generated_wrapper_names(renderer: Renderer) -> list[str]:
     """Return the names of the wrappers that a chart or another wrapper has generated."""
     pending = _pending_wrappers(renderer.files, renderer)
-    has_rendered_something = renderer.tested or renderer.unwrapped
+    has_rendered_something = renderer.shipper_release or renderer.unwrapped
     return [wrapper.name for wrapper in pending] if has_rendered_something else []
 
 
@@ -45,7 +45,7 @@ def unwrap(
     Plain manifests are returned as they are. `names` limits the wrappers to choose from.
     """
     wrappers = _pending_wrappers(files, renderer)
-    if not wrappers or renderer.tested:
+    if not wrappers or renderer.shipper_release:
         return files
 
     # A DaemonSet beside the wrappers is the shipper, unless the user has asked for a release.
@@ -60,7 +60,7 @@ def unwrap(
     # The wrapper may refer to any of the objects. Those from -f are already in the repository, and
     # stay last, so that they win. The neighbours below include them, so they are not added again.
     renderer.repository.objects[:0] = objects
-    renderer.added = []
+    renderer.extra_manifests = []
 
     if flux.is_helm_release(chosen):
         rendered = [flux.render_helm_release(chosen, renderer)]

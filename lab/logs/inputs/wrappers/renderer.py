@@ -2,8 +2,8 @@
 
 A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
 One `Renderer` is passed to all code that reads the user's input. That code calls `choose` to find
-the log shipper's release, `render_tested` for that release, and `render` for any other. Finally,
-`draft` combines the rendered objects with the notes that were collected on the way.
+the log shipper's release, `render_shipper` for that release, and `render` for any other. Finally,
+`build_draft` combines the rendered objects with the notes that were collected on the way.
 """
 
 from collections.abc import Callable, Sequence
@@ -33,20 +33,26 @@ class Renderer:
     """Renders the charts of one input, and collects what the user should know about them."""
 
     # What the user has given
-    source: ShipperInput
-    helm: FindProgram
-    kubectl: FindProgram
-    wrapper: str  # This is the file or folder that is read, as the user named it.
+    user_input: ShipperInput
+    find_helm: FindProgram
+    find_kubectl: FindProgram
+    wrapper_path: str  # This is the file or folder that is read, as the user named it.
     repository: Repository
-    chart: str = ""  # If given, this chart replaces the wrapper's own.
-    values: list[TextFile] = field(default_factory=list)  # These override the wrapper's values.
-    added: list[TextFile] = field(default_factory=list)  # These manifests were given with -f.
+    user_chart: str = ""  # If given, this chart replaces the wrapper's own.
+    user_values: list[TextFile] = field(
+        default_factory=list
+    )  # These override the wrapper's values.
+    extra_manifests: list[TextFile] = field(
+        default_factory=list
+    )  # These manifests were given with -f.
 
     # What has been rendered so far
-    tested: Release | None = None  # `render_tested` sets the shipper's release, and `namespace`.
+    shipper_release: Release | None = (
+        None  # `render_shipper` sets the shipper's release, and `namespace`.
+    )
     namespace: str = ""  # Objects without a namespace get this one.
     unwrapped: list[Object] = field(default_factory=list)  # Their objects replace these wrappers.
-    files: list[TextFile] = field(default_factory=list)  # `draft` stores all manifests here.
+    files: list[TextFile] = field(default_factory=list)  # `build_draft` stores all manifests here.
     secrets: set[str] = field(default_factory=set)  # These values came from Secrets.
 
     # Sentences for the user
@@ -56,12 +62,17 @@ class Renderer:
     @property
     def has_chart_options(self) -> bool:
         """Return whether the user has given an option that only applies to a chart."""
-        return bool(self.chart or self.values or self.source.version or self.source.release)
+        return bool(
+            self.user_chart
+            or self.user_values
+            or self.user_input.version
+            or self.user_input.release
+        )
 
     @property
     def chart_advice(self) -> str:
         """Return the command that works without access to the wrapper's chart."""
-        command = f"lab shipper test CHART -f {self.wrapper}"
+        command = f"lab shipper test CHART -f {self.wrapper_path}"
         return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
 
     def new_release(self, label: str, name: str, namespace: str) -> Release:
@@ -78,36 +89,40 @@ class Renderer:
 
     def choose(self, candidates: Sequence[Candidate[T]]) -> Candidate[T]:
         """Return the shipper's release, or refuse if the user's options leave that unclear."""
-        return choose_shipper(candidates, self.source, self.wrapper, self.chart)
+        return choose_shipper(candidates, self.user_input, self.wrapper_path, self.user_chart)
 
     def with_chosen_chart(self, release: Release) -> Release:
         """Return the release with the chart and the version that the user has given, if any."""
-        if self.chart:
-            version = "" if is_local(self.chart) else release.version
-            release = replace(release, chart=self.chart, repository="", version=version)
-        return replace(release, version=self.source.version or release.version)
+        if self.user_chart:
+            version = "" if is_local(self.user_chart) else release.version
+            release = replace(release, chart=self.user_chart, repository="", version=version)
+        return replace(release, version=self.user_input.version or release.version)
 
-    def render_tested(self, release: Release) -> TextFile:
+    def render_shipper(self, release: Release) -> TextFile:
         """Render the shipper's release with the user's options."""
         release = self.with_chosen_chart(release)
         fallback = f"shipper-{dns_label(release.name)}"
-        self.namespace = self.source.namespace or release.namespace or fallback
+        self.namespace = self.user_input.namespace or release.namespace or fallback
 
-        settings = _with_user_settings(release.settings, self.source.set_values)
-        values = [*release.values, *self.values]
-        self.tested = replace(release, namespace=self.namespace, values=values, settings=settings)
+        settings = _with_user_settings(release.settings, self.user_input.set_values)
+        values = [*release.values, *self.user_values]
+        self.shipper_release = replace(
+            release, namespace=self.namespace, values=values, settings=settings
+        )
 
-        rendered = self.render(self.tested)
+        rendered = self.render(self.shipper_release)
         if not rendered.text.strip():
             cause = "it has no objects with these values"
             raise Refused(f"use {release.label}", cause, "turn its DaemonSet on in the values")
-        helm = str(self.helm())
-        self.warnings += ineffective_file_warnings(self.tested, self.values, rendered, helm)
+        helm = str(self.find_helm())
+        self.warnings += ineffective_file_warnings(
+            self.shipper_release, self.user_values, rendered, helm
+        )
         return rendered
 
     def render(self, release: Release) -> TextFile:
         """Render a release without the user's options."""
-        if self.wrapper:
+        if self.wrapper_path:
             chart = shown_path(Path(release.chart)) if release.is_local else release.chart
             if release.version:
                 chart += f" {release.version}"
@@ -115,26 +130,26 @@ class Renderer:
                 chart += f" from {release.repository}"
             sentence = f"The lab renders the chart {chart} with the values of {release.label}."
             self.notes.append(without_login(sentence))
-        return charts.render(release, str(self.helm()))
+        return charts.render(release, str(self.find_helm()))
 
     def read_from_chart(self, release: Release, name: str) -> TextFile | None:
         """Return a file of the chart that the shipper's release will have, if it has that file."""
-        return charts.read_from_chart(self.with_chosen_chart(release), name, str(self.helm()))
+        return charts.read_from_chart(self.with_chosen_chart(release), name, str(self.find_helm()))
 
-    def draft(self, files: Sequence[TextFile], label: str) -> Draft:
+    def build_draft(self, files: Sequence[TextFile], label: str) -> Draft:
         """Remember the rendered files, and return their objects with the notes and secrets."""
-        self.files = [*files, *self.added]
-        draft = draft_of_files(self.files, label, "chart" if self.tested else "manifests")
+        self.files = [*files, *self.extra_manifests]
+        draft = draft_of_files(self.files, label, "chart" if self.shipper_release else "manifests")
         draft.namespace = self.namespace
         draft.warnings = tuple(self.warnings)
         draft.secrets |= self.secrets
-        for file in self.added:
+        for file in self.extra_manifests:
             draft.substitutions.append(f"The objects in {file.label} are installed too.")
         draft.substitutions += self.notes
 
-        if release := self.tested:
+        if release := self.shipper_release:
             draft.release = release
-            draft.describe_unknown_keys = lambda: unknown_keys(release, str(self.helm()))
+            draft.describe_unknown_keys = lambda: unknown_keys(release, str(self.find_helm()))
             if release.name != GENERATED_NAME:
                 draft.name = dns_label(release.name)
         return draft
@@ -143,9 +158,9 @@ class Renderer:
         """Return a renderer for an inner wrapper. It shares the notes, but gets no user values."""
         options = {"values": [], "set_values": [], "version": "", "release": release}
         return Renderer(
-            self.source.model_copy(update=options),
-            self.helm,
-            self.kubectl,
+            self.user_input.model_copy(update=options),
+            self.find_helm,
+            self.find_kubectl,
             label,
             Repository(self.repository.folder),
             notes=self.notes,

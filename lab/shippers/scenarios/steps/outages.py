@@ -10,7 +10,7 @@ from typing import ClassVar
 from pydantic import Field
 
 from lab.faults.cut_off_node import CutOffNode
-from lab.logs.destinations.servers import PORTS
+from lab.logs.destinations.servers import IPTABLES_PORT_RANGES
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
@@ -37,7 +37,10 @@ class _BlockPackets(OutageStep):
     def run(self, context: ScenarioContext) -> Running:
         begun_s = context.clock.now_s()
         fault = CutOffNode(
-            fault="cut-off-node", node=context.node, ports=list(PORTS), refuses=self.refuses
+            fault="cut-off-node",
+            node=context.node,
+            ports=list(IPTABLES_PORT_RANGES),
+            refuses=self.refuses,
         )
         context.begin_outage(self.label, [fault])
         last_heartbeat = latest_written_heartbeat(context)

@@ -4,7 +4,7 @@ The step affects all nodes, so its scenario gets a round of its own. Earlier lin
 topics, so it must be the first step.
 """
 
-from lab.logs.destinations.destination import Recreatable
+from lab.logs.destinations.destination import HasTopics
 from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import ScenarioContext
@@ -28,7 +28,7 @@ class RecreateTopics(Step):
 
     def run(self, context: ScenarioContext) -> Running:
         servers = context.testbed.destinations
-        server = next(server for server in servers if isinstance(server, Recreatable))
+        server = next(server for server in servers if isinstance(server, HasTopics))
         old_ids = server.topic_ids()
 
         def old_topics_are_gone() -> bool:
