@@ -84,7 +84,7 @@ def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the picture of a state, or the help, as lines that fit the canvas."""
     footer: list[StyledLine] = [[(canvas.bottom_line, "dim")]] if canvas.bottom_line else []
     if canvas.help_entries:
-        return _crop(_help_lines(canvas) + footer, canvas)
+        return _crop(_help_lines(state, canvas) + footer, canvas)
 
     scale = _time_scale(state, canvas)
     header = _header_lines(state, canvas)
@@ -292,13 +292,13 @@ def _link_cell(link: LinkStatus, state: RunState, glyphs: Glyphs) -> StyledText:
     return text.ljust(COLUMNS_PER_LINK), style
 
 
-def _help_lines(canvas: Canvas) -> list[StyledLine]:
+def _help_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
     glyphs = canvas.glyphs
     legend = [
         (glyphs.ready, "node Ready"),
         (glyphs.not_ready, "node not Ready: its kubelet said so"),
         (glyphs.unknown, "node not Ready: its kubelet is silent"),
-        (glyphs.fired, "link has fired, at this second since the steady phase began"),
+        (glyphs.fired, f"link has fired, at this second since {state.clock.event}"),
         (glyphs.quiet, "link has not fired so far"),
         (glyphs.future, "still to come"),
         (glyphs.levels[0] + glyphs.levels[-1], "lowest to highest; p99: 1 ms to 10 s, logarithmic"),

@@ -168,6 +168,14 @@ def test_overdue_heal_is_shown() -> None:
     assert describe_active_fault(OpenFault("x", "open", None), 104.0) == "x open"
 
 
+def test_help_names_the_moment_from_which_the_times_of_links_count() -> None:
+    canvas = Canvas(79, 22, UNICODE_GLYPHS, help_entries=[("?", "help")])
+    help_lines = lay_out_frame(snapshot_of(STORY, 77, LINK_STATUSES), canvas)
+
+    texts = ["".join(text for text, _ in line) for line in help_lines]
+    assert "●       link has fired, at this second since Kafka's return" in texts
+
+
 def test_help_explains_every_key_and_sign() -> None:
     page = Canvas(79, 22, ASCII_GLYPHS, "any key: back", [("p", "pause the view, never the run")])
     shown = [
