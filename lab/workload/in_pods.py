@@ -16,8 +16,8 @@ from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
 from lab.experiments.model import Workload
 from lab.workload.locust import (
+    DRAIN_TIMEOUT_S,
     KILL_GRACE_S,
-    LAST_REQUESTS_S,
     STOP_SENDING,
     LoadSettings,
     backlog_environment,
@@ -49,7 +49,7 @@ class LoadInPods:
     """Implements `LoadGenerator` with processes in pods.
 
     Args:
-        settings: the load. Here `zero_s` is the start of the run in Unix time, by the nodes' clock.
+        settings: the load. Its `run_start_s` is Unix time, because pods lack our monotonic clock.
         pods: returns the IP address of each load pod, by name.
         start: starts a command in a pod.
     """
@@ -60,14 +60,15 @@ class LoadInPods:
         self._settings = settings
         self._list_pods = pods
         self._start_in_pod = start
-        self._log = settings.csv.with_name("locust.log")
-        self._requests = _RequestsFile(settings.csv)
+        self._log = settings.requests_file.with_name("locust.log")
+        self._requests = _RequestsFile(settings.requests_file)
 
-        self._master = _ProgramGroup()
-        self._workers = _ProgramGroup()
-        self._backlog = _ProgramGroup()
-        self._watchers = _ProgramGroup()
-        self._draining_workers = _ProgramGroup()  # They only wait for their open requests.
+        # Each list has the running programs of one role. Only the workers can be more than one.
+        self._master: list[ChildProcess] = []
+        self._workers: list[ChildProcess] = []
+        self._backlog_writer: list[ChildProcess] = []
+        self._watchers: list[ChildProcess] = []
+        self._draining_workers: list[ChildProcess] = []  # They wait for their open requests.
 
     def start(self, profile: str, duration_s: float) -> None:
         """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
@@ -80,18 +81,21 @@ class LoadInPods:
         first_pod = next(iter(address_by_pod))
 
         self._start_locust(profile, duration_s, address_by_pod, master_pod=first_pod)
-        if self._settings.watches and not self._watchers:
+        if self._settings.blocking_queries and not self._watchers:
             self._start_watchers(first_pod)
+        self._await_first_request()
 
+    def _await_first_request(self) -> None:
+        """Wait until a request is recorded, a program has failed, or the time is up."""
         for _second in range(FIRST_REQUEST_TIMEOUT_S):
-            if self._requests.has_rows.wait(1.0) or self.problem():
+            if self._requests.has_rows.wait(timeout=1.0) or self.problem():
                 return
 
     def _start_locust(
         self, profile: str, duration_s: float, address_by_pod: Mapping[str, str], master_pod: str
     ) -> None:
         argv = [f"loadtests/{profile}.py", self._settings.host]
-        variables = _with_unix_time(locust_environment(self._settings, duration_s))
+        variables = _rename_start_variable(locust_environment(self._settings, duration_s))
         variables["LOAD_CSV"] = "-"  # This is standard output. A pod cannot reach the run's file.
         variables["LOAD_MASTER"] = address_by_pod[master_pod]
         variables["LOAD_WORKERS"] = str(len(address_by_pod))
@@ -101,34 +105,36 @@ class LoadInPods:
             self._workers.append(self._spawn(pod, argv, {**variables, "LOAD_ROLE": "worker"}))
 
     def _start_watchers(self, pod: str) -> None:
-        arguments = [str(self._settings.watches), CONSUL_ADDRESS, str(self._settings.workloads)]
-        self._watchers.append(self._spawn(pod, ["loadtests/watchers.py", *arguments], {}))
+        query_count = str(self._settings.blocking_queries)
+        service_count = str(self._settings.service_count)
+        argv = ["loadtests/watchers.py", query_count, CONSUL_ADDRESS, service_count]
+        self._watchers.append(self._spawn(pod, argv, variables={}))
 
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = ["loadtests/backlog.py", self._settings.host]
-        variables = _with_unix_time(backlog_environment(self._settings, lines, duration_s))
+        variables = _rename_start_variable(backlog_environment(self._settings, lines, duration_s))
         first_pod = next(iter(self._list_pods()))
-        self._backlog.append(self._spawn(first_pod, argv, variables))
+        self._backlog_writer.append(self._spawn(first_pod, argv, variables))
 
     def stop_backlog(self) -> None:
-        self._backlog.stop()
+        _stop_programs(self._backlog_writer)
 
     def stop(self) -> None:
         """Stop all programs that are running, and wait until the open requests are recorded."""
         self._stop_sending()
-        self._backlog.stop()
-        self._watchers.stop()
+        _stop_programs(self._backlog_writer)
+        _stop_programs(self._watchers)
 
         for worker in self._draining_workers:
-            worker.wait(LAST_REQUESTS_S)
-        self._draining_workers.stop()
+            worker.wait(DRAIN_TIMEOUT_S)
+        _stop_programs(self._draining_workers)
         self._requests.wait_for_last_rows()
 
     def problem(self) -> str | None:
         """Return how a program has failed, with the end of the log, or None if none has."""
-        for program in (*self._master, *self._workers, *self._backlog, *self._watchers):
-            if program.code:
+        for program in (*self._master, *self._workers, *self._backlog_writer, *self._watchers):
+            if program.code not in (None, 0):
                 log_tail = read_log_tail(self._log)
                 return f"a program of the load stopped with exit code {program.code}: {log_tail}"
         return None
@@ -138,37 +144,36 @@ class LoadInPods:
         for worker in self._workers:
             worker.send(STOP_SENDING)
         self._draining_workers += self._workers
-        self._workers = _ProgramGroup()
-        self._master.stop()  # The next master needs its port at once.
+        self._workers = []
+        _stop_programs(self._master)  # The next master needs its port at once.
 
     def _spawn(self, pod: str, argv: Sequence[str], variables: Mapping[str, str]) -> ChildProcess:
         """Start a Python program in a pod, and record the requests that it prints."""
         assignments = [f"{name}={value}" for name, value in variables.items()]
+        # The wrapper needs only the standard library, so `-S` skips the search for packages.
         command = ["env", *assignments, "python3", "-S", "loadtests/kill_on_disconnect.py", *argv]
         program = self._start_in_pod(pod, command, self._log)
         self._requests.copy_rows_from(program, pod)
         return program
 
 
-def _with_unix_time(variables: Mapping[str, str]) -> dict[str, str]:
-    """Pass the start of the run as Unix time, since a pod does not share our monotonic clock."""
+def _rename_start_variable(variables: Mapping[str, str]) -> dict[str, str]:
+    """Rename the variable for the run's start, which tells Locust that it holds a Unix time."""
     renamed = dict(variables)
     renamed["LOAD_ZERO_EPOCH_S"] = renamed.pop("LOAD_ZERO_S")
     return renamed
 
 
-class _ProgramGroup(list[ChildProcess]):
-    """Lists running programs that are stopped together."""
+def _stop_programs(programs: list[ChildProcess]) -> None:
+    """Stop the programs, and remove each from the list."""
+    # A program exits when its input closes. All inputs close first, so they exit in parallel.
+    for program in programs:
+        program.close_stdin_and_wait(within_s=0)
 
-    def stop(self) -> None:
-        # A program exits when its input closes. All inputs close first, so they exit in parallel.
-        for program in self:
-            program.close_stdin_and_wait(within_s=0)
-
-        while self:
-            program = self.pop()
-            program.wait(KILL_GRACE_S)
-            program.end(KILL_GRACE_S)
+    while programs:
+        program = programs.pop()
+        program.wait(KILL_GRACE_S)
+        program.end(KILL_GRACE_S)  # If it has not exited, it gets SIGTERM, and later SIGKILL.
 
 
 class _RequestsFile:

@@ -34,59 +34,49 @@ delay the healing."""
 STOP_SENDING = b"!"
 """On this input, Locust sends no more requests, and exits once the open ones have ended."""
 
-LAST_REQUESTS_S = TIMEOUT_MS / 1000 + 2.0
-"""A stopped Locust gets the time-out of its last request, and a margin for a busy machine."""
+DRAIN_TIMEOUT_S = TIMEOUT_MS / 1000 + 2.0
+"""A stopped Locust may wait this long for open requests: their time-out, plus a margin."""
 
 
 @dataclass(frozen=True, slots=True)
 class LoadSettings:
     """Defines what the load generator requests, how often, and where it records the results.
 
-    Args:
-        csv: the file to which each request is appended (`lab.core.requests`).
-        requests_per_s: the page requests to all pods together, in both profiles.
-        flood_lines_per_s: the log lines that the flood requests from all pods together.
-        zero_s: the monotonic clock at the start of the run. A request's `at_s` counts from there.
-        host: the URL of the app or of the load balancer.
-        lines_each: the log lines per request of the flood. Larger requests load the pods unevenly,
-            and smaller ones cost more CPU.
-        watches: the number of blocking queries that are kept open at Consul's servers.
-        consul: the address of Consul's servers.
-        further_hosts: the app's URLs in further clusters. All hosts get equal shares of the load.
-        workloads: the number of services that the queries are spread over, or 0 for only `app`.
+    Larger requests than `lines_each` load the pods unevenly, and smaller ones cost more CPU.
+    `run_start_s` is monotonic time for load from this machine, and Unix time for load from pods.
     """
 
-    csv: Path
-    requests_per_s: float
-    flood_lines_per_s: float
-    zero_s: float
-    host: str = f"http://{HOST}:{DEFAULT_ENDPOINTS.app}"
-    lines_each: int = 200
-    watches: int = 0
+    requests_file: Path  # gets a CSV row for each request (`lab.core.requests`)
+    requests_per_s: float  # page requests to all pods together, in both profiles
+    flood_lines_per_s: float  # log lines that the flood requests from all pods together
+    run_start_s: float  # A request's `at_s` counts from here.
+    host: str = f"http://{HOST}:{DEFAULT_ENDPOINTS.app}"  # the app or the load balancer
+    lines_each: int = 200  # log lines per request of the flood
+    blocking_queries: int = 0  # how many are kept open at Consul's servers
     consul: str = f"{HOST}:{DEFAULT_ENDPOINTS.consul_servers}"
-    further_hosts: tuple[str, ...] = ()
-    workloads: int = 0
+    further_hosts: tuple[str, ...] = ()  # the app in further clusters, each with an equal share
+    service_count: int = 0  # how many services the queries are spread over, or 0 for only `app`
 
     @classmethod
     def for_workload(
         cls,
         workload: Workload,
         folder: Path,
-        zero_s: float,
+        run_start_s: float,
         endpoints: Endpoints = DEFAULT_ENDPOINTS,
     ) -> "LoadSettings":
         """Return the settings for an experiment's workload, with its requests file in `folder`."""
         app_port = endpoints.balancer if workload.through == "balancer" else endpoints.app
         return cls(
-            csv=folder / REQUESTS_FILE,
+            requests_file=folder / REQUESTS_FILE,
             requests_per_s=workload.requests_per_s,
             flood_lines_per_s=workload.flood_lines_per_s,
-            zero_s=zero_s,
+            run_start_s=run_start_s,
             host=f"http://{HOST}:{app_port}",
-            watches=workload.watches,
+            blocking_queries=workload.watches,
             consul=f"{HOST}:{endpoints.consul_servers}",
             further_hosts=tuple(f"http://{HOST}:{port}" for port in endpoints.further_apps),
-            workloads=workload.own_services,
+            service_count=workload.own_services,
         )
 
 
@@ -95,14 +85,16 @@ class LocalLoadGenerator:
 
     def __init__(self, settings: LoadSettings) -> None:
         self._settings = settings
-        self._log = settings.csv.with_name("locust.log")
-        self._profile: ChildProcess | None = None
-        self._backlog: ChildProcess | None = None
+        self._log = settings.requests_file.with_name("locust.log")
+        self._profile_process: ChildProcess | None = None
+        self._backlog_writer: ChildProcess | None = None
         self._watchers: ChildProcess | None = None
         self._draining_profiles: list[ChildProcess] = []  # They only wait for their open requests.
 
     def start(self, profile: str, duration_s: float) -> None:
         """Stop the running profile, and start `profile` (steady or flood) for `duration_s`.
+
+        The first call also opens the blocking queries.
 
         Raises:
             Unavailable: Locust or the watchers cannot be started.
@@ -110,15 +102,17 @@ class LocalLoadGenerator:
         self._stop_sending()
 
         argv = locust_argv(profile, self._settings.host)
-        self._profile = self._start_child(argv, locust_environment(self._settings, duration_s))
-        self.start_watchers(open_queries=self._settings.watches)
+        self._profile_process = self._start_child(
+            argv, locust_environment(self._settings, duration_s)
+        )
+        self.start_watchers(open_queries=self._settings.blocking_queries)
 
     def start_watchers(self, open_queries: int) -> None:
         """Start watchers.py if the load has blocking queries, unless it is running already.
 
         At first only `open_queries` of the queries are open. `limit_queries` changes that number.
         """
-        if self._settings.watches and self._watchers is None:
+        if self._settings.blocking_queries and self._watchers is None:
             argv = watchers_argv(self._settings)
             self._watchers = self._start_child(argv, {"LOAD_FIRST_QUERIES": str(open_queries)})
 
@@ -135,12 +129,12 @@ class LocalLoadGenerator:
         """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = locust_argv("backlog", self._settings.host)
         variables = backlog_environment(self._settings, lines, duration_s)
-        self._backlog = self._start_child(argv, variables)
+        self._backlog_writer = self._start_child(argv, variables)
 
     def stop_backlog(self) -> None:
-        if self._backlog:
-            self._backlog.end(KILL_GRACE_S)
-            self._backlog = None
+        if self._backlog_writer:
+            self._backlog_writer.end(KILL_GRACE_S)
+            self._backlog_writer = None
 
     def stop(self) -> None:
         """Stop all programs that are running, and wait until the open requests are recorded."""
@@ -152,18 +146,18 @@ class LocalLoadGenerator:
 
         # A profile stays listed during the wait, so that an interrupted `stop` can be repeated.
         while self._draining_profiles:
-            self._draining_profiles[-1].wait(LAST_REQUESTS_S)
+            self._draining_profiles[-1].wait(DRAIN_TIMEOUT_S)
             self._draining_profiles.pop().end(KILL_GRACE_S)
 
     def problem(self) -> str | None:
         """Return which program has failed, with the end of the log, or None if none has."""
         programs = [
-            ("Locust", self._profile),
-            ("Locust", self._backlog),
+            ("Locust", self._profile_process),
+            ("Locust", self._backlog_writer),
             ("the program that watches Consul", self._watchers),
         ]
         for name, program in programs:
-            if program is not None and program.code:
+            if program is not None and program.code not in (None, 0):
                 return f"{name} stopped with exit code {program.code}: {read_log_tail(self._log)}"
         return None
 
@@ -173,33 +167,33 @@ class LocalLoadGenerator:
 
     def _stop_sending(self) -> None:
         """Ask the running profile to stop, and leave it to wait for its open requests."""
-        if self._profile:
-            self._profile.send(STOP_SENDING)
-            self._draining_profiles.append(self._profile)
-            self._profile = None
+        if self._profile_process:
+            self._profile_process.send(STOP_SENDING)
+            self._draining_profiles.append(self._profile_process)
+            self._profile_process = None
 
 
-def locust_argv(profile: str, host: str) -> list[str]:
-    """Return the command that sends a profile's requests to `host`."""
-    return [sys.executable, str(project() / "loadtests" / f"{profile}.py"), host]
+def locust_argv(program: str, host: str) -> list[str]:
+    """Return the command that runs "steady", "flood" or "backlog" against `host`."""
+    return [sys.executable, str(project() / "loadtests" / f"{program}.py"), host]
 
 
 def watchers_argv(settings: LoadSettings) -> list[str]:
     """Return the command that keeps the blocking queries open."""
     program = str(project() / "loadtests" / "watchers.py")
-    arguments = [str(settings.watches), settings.consul, str(settings.workloads)]
+    arguments = [str(settings.blocking_queries), settings.consul, str(settings.service_count)]
     return [sys.executable, program, *arguments]
 
 
 def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
     """Return the settings as the environment variables that loadtests/shared.py reads."""
     variables = {
-        "LOAD_CSV": str(settings.csv),
+        "LOAD_CSV": str(settings.requests_file),
         "LOAD_REQUESTS": f"{settings.requests_per_s:g}",
         "LOAD_LINES": f"{settings.flood_lines_per_s:g}",
         "LOAD_LINES_EACH": str(settings.lines_each),
         "LOAD_DURATION_S": f"{duration_s:g}",
-        "LOAD_ZERO_S": f"{settings.zero_s:.6f}",
+        "LOAD_ZERO_S": f"{settings.run_start_s:.6f}",
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     if settings.further_hosts:

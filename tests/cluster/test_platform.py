@@ -101,7 +101,7 @@ def test_a_kubelet_that_restarts_leaves_the_pods_weight_alone():
 def test_queries_from_outside_the_cluster_block_at_its_consul(tmp_path: Path) -> None:
     """Each blocking query is answered once, and then keeps its connection until the app changes."""
     load = LocalLoadGenerator(
-        LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), watches=20)
+        LoadSettings(tmp_path / "locust.csv", 1, 0, CLOCK.now_s(), blocking_queries=20)
     )
     load.start("steady", DEADLINE_S)
     try:

@@ -158,7 +158,7 @@ def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_co
     commands = [
         "lab run",
         " ".join(locust_argv("steady", "URL")),
-        " ".join(watchers_argv(LoadSettings(Path(), 1, 0, 0, watches=450))),
+        " ".join(watchers_argv(LoadSettings(Path(), 1, 0, 0, blocking_queries=450))),
         "/usr/sbin/dockerd --host x",
         "kubectl get",
     ]

@@ -13,7 +13,9 @@ from tests.cluster import fast_cpu
 @pytest.fixture
 def settings(monkeypatch, tmp_path):
     monkeypatch.setattr(fast_cpu.paths, "FAULT_LEDGER_FILE", tmp_path / "ledger")
-    return locust.LoadSettings(tmp_path / "requests.csv", 4, 0, 0, watches=6, workloads=2)
+    return locust.LoadSettings(
+        tmp_path / "requests.csv", 4, 0, 0, blocking_queries=6, service_count=2
+    )
 
 
 def test_the_calibration_finds_a_third_of_the_cost_of_a_line(

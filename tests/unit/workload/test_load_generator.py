@@ -77,9 +77,9 @@ def start(tmp_path, server, request):
                 1000,
                 12.5,
                 f"http://127.0.0.1:{port}",
-                watches=watches,
+                blocking_queries=watches,
                 consul=consul,
-                workloads=workloads,
+                service_count=workloads,
             )
         )
         request.addfinalizer(load.stop)
@@ -235,7 +235,13 @@ def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, 
     server.later, address = {"0": "7"}, f"127.0.0.1:{server.server_port}"
     load = LocalLoadGenerator(
         LoadSettings(
-            tmp_path / "locust.csv", 10, 0, 0, f"http://{address}", watches=20, consul=address
+            tmp_path / "locust.csv",
+            10,
+            0,
+            0,
+            f"http://{address}",
+            blocking_queries=20,
+            consul=address,
         )
     )
     request.addfinalizer(load.stop)
@@ -250,7 +256,12 @@ def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, 
 def test_watchers_in_a_pod_open_all_queries_without_a_limit_from_the_lab(server, tmp_path, request):
     server.later = {"0": "7"}
     settings = LoadSettings(
-        tmp_path / "locust.csv", 10, 0, 0, watches=20, consul=f"127.0.0.1:{server.server_port}"
+        tmp_path / "locust.csv",
+        10,
+        0,
+        0,
+        blocking_queries=20,
+        consul=f"127.0.0.1:{server.server_port}",
     )
     python, *watchers = locust.watchers_argv(settings)
     program = ChildProcess(
@@ -294,7 +305,7 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
 import pathlib
 from lab.workload import locust
 address = "127.0.0.1:{server.server_port}"
-settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, watches=2000, consul=address)
+settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, blocking_queries=2000, consul=address)
 load = locust.LocalLoadGenerator(settings)
 load.start("steady", 120)
 input()

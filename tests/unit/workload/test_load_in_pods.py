@@ -67,7 +67,7 @@ def test_the_workers_share_the_rate_and_their_requests_come_back(app, tmp_path, 
         assert enough.wait(60), load.problem()
     finally:
         load.stop()
-    with settings.csv.open() as file:
+    with settings.requests_file.open() as file:
         times = sorted(float(row["at_s"]) for row in csv.DictReader(file) if row["status"] == "200")
     assert 100 < times[0] < 160
     assert times[44] - times[0] > 3  # with each worker at the whole rate it would be 2 s

@@ -206,7 +206,7 @@ def test_the_load_goes_to_the_node_ports_of_its_services():
         LoadSettings.for_workload(workload, Path(), 0)
         for workload in (Workload(), Workload(through="balancer", watches=30))
     )
-    assert balanced.watches == 30
+    assert balanced.blocking_queries == 30
     for address, service in {
         direct.host: "app-service",
         balanced.host: "balancer-external",
