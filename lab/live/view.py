@@ -102,7 +102,7 @@ class LiveView:
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         self._show_safely(lambda: self._output.update_links(links))
 
-    def opened(self, folder: Path) -> None:
+    def follow_run(self, folder: Path) -> None:
         """Start that child process for the run in `folder`. If it fails, no links are shown."""
         with contextlib.suppress(Unavailable):
             self._monitoring.enter_context(monitor_run(folder, self.update_links))

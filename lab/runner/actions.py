@@ -1,15 +1,16 @@
 """Carries out an operator's *actions*, such as shedding load or stopping the log shippers.
 
-Before an action starts, its undo is stored in the *ledger* (a file) and at the agent on the nodes,
-so that it is undone even if the run dies. The run's history records each of its states:
+Before an action starts, its undo is stored in the *ledger* (a file) and at the agent on the nodes.
+If the run dies, that agent or the *watchdog* process undoes it. The history records each state:
 
     started -> witnessed (its effect was seen) -> released (its undo has begun) -> ended
+
+Shed load is "readmitted" in parts before the end. A "failed" attempt is recorded, and tried again.
 
 No method waits for an effect. Instead, the run calls `advance` regularly, which does what is due.
 `lab.runner.response` decides when an action starts.
 """
 
-from copy import copy
 from dataclasses import dataclass, field, replace
 from typing import Any
 
@@ -35,57 +36,45 @@ REAPPLY_INTERVAL_S = 5.0
 
 @dataclass(slots=True)
 class StartedAction:
-    """Tracks an action from its start until it is undone. Times are seconds on the run clock.
-
-    Args:
-        number: identifies the action in the history. The run's first action has the number 1.
-        baseline: the state that the undo restores.
-        release_at_s: when the undo begins, or None if the action lasts until the end of the run.
-        last_event: is recorded as the cause of the action's next event.
-        readmitted_steps: how many steps of shed load have been let back in.
-        problem: the error of the latest failed attempt, if any.
-    """
+    """Tracks an action from its start until it is undone. Times are seconds on the run clock."""
 
     action: OperatorAction
-    number: int
-    baseline: Baseline
+    number: int  # identifies the action in the history, counting from 1
+    baseline: Baseline  # the state that the undo restores
     entry: LedgerEntry
     started_at_s: float
-    release_at_s: float | None
-    last_event: int | None = None
+    release_at_s: float | None  # when the undo begins, or None for the end of the run
+    last_event: int | None = None  # the cause of the action's next event
     ended_at_s: float | None = None
     next_check_s: float = 0.0
-    readmitted_steps: int = 0
+    readmitted_parts: int = 0  # how many parts of the shed load have been let back in
     is_applied: bool = False
     is_witnessed: bool = False
-    is_released: bool = False
-    problem: str = ""
+    is_releasing: bool = False
+    problem: str = ""  # the error of the latest failed attempt, if any
 
 
 @dataclass(eq=False)
 class ActionRunner:
-    """Carries out the actions of one run. Only the run's own thread may use this class.
-
-    Args:
-        targets: the cluster and the clients that the actions change.
-        in_place: the actions that are started and not yet undone, by name.
-    """
+    """Carries out the actions of one run. Only the run's own thread may use this class."""
 
     run_name: str
-    targets: Targets
+    targets: Targets  # the cluster and the clients that the actions change
     ledger: Ledger
     recorder: Recorder
     watchdog: Watchdog
-    in_place: dict[str, StartedAction] = field(default_factory=dict)
+    in_place: dict[str, StartedAction] = field(default_factory=dict)  # not yet undone, by name
     _last_number: int = 0
 
-    def start(self, action: OperatorAction, step: int | None, undo_by_s: float) -> StartedAction:
+    def start(
+        self, action: OperatorAction, runbook_index: int | None, undo_by_monotonic_s: float
+    ) -> StartedAction:
         """Store the action's undo, and apply the action. If applying fails, `advance` retries it.
 
         Args:
             action: the action to start.
-            step: its index in the runbook, or None if the user starts it by hand.
-            undo_by_s: the monotonic time at which the watchdog and the node agent undo it.
+            runbook_index: its place in the runbook, or None if the user starts it by hand.
+            undo_by_monotonic_s: when the watchdog and the agent undo it, if the run has not.
 
         Raises:
             Refused: the action is already in place.
@@ -100,31 +89,35 @@ class ActionRunner:
         baseline = action.read_baseline(self.targets)
         self._last_number += 1
         number = self._last_number
-
-        record = {"settings": action.model_dump(mode="json"), "baseline": baseline}
-        entry = LedgerEntry(f"{self.run_name}/action-{number}", name, record, undo_by_s)
-        heal.open_ledger_entry(self.ledger, entry, name, on_failure="the action was not started")
-        self.watchdog.ledger_changed()
-        self._register_undo(entry, action, baseline)
+        entry = self._store_undo(action, number, baseline, undo_by_monotonic_s)
 
         now_s = self.recorder.now_s()
         release_at_s = None if action.for_s is None else now_s + action.for_s
-        started = StartedAction(action, number, baseline, entry, now_s, release_at_s)
+        started = StartedAction(
+            action, number, baseline, entry, started_at_s=now_s, release_at_s=release_at_s
+        )
         self.in_place[name] = started
 
-        settings = action.model_dump(mode="json", exclude={"action", *TIMING_FIELDS})
-        self._record(started, "started", step=step, settings=settings)
+        shown_settings = action.model_dump(mode="json", exclude={"action", *TIMING_FIELDS})
+        self._record(started, "started", step=runbook_index, settings=shown_settings)
         self._apply_and_check(started)
         return started
 
-    def _register_undo(
-        self, entry: LedgerEntry, action: OperatorAction, baseline: Baseline
-    ) -> None:
-        """Store the undo's commands at the agent. A dry run on a recording copy collects them."""
+    def _store_undo(
+        self, action: OperatorAction, number: int, baseline: Baseline, undo_by_monotonic_s: float
+    ) -> LedgerEntry:
+        """Store the undo in the ledger, and then at the agent."""
+        name = action.action
+        record = {"settings": action.model_dump(mode="json"), "baseline": baseline}
+        entry = LedgerEntry(f"{self.run_name}/action-{number}", name, record, undo_by_monotonic_s)
+        heal.open_ledger_entry(self.ledger, entry, name, on_failure="the action was not started")
+        self.watchdog.ledger_changed()
+
+        # The agent needs the undo as a list of commands. Running the undo on a cluster that only
+        # records commands, and without the clients of Consul, yields them and changes nothing.
         cluster = self.targets.cluster
         commands: list[dict[str, Any]] = []
-        recording_cluster = copy(cluster)
-        recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+        recording_cluster = heal.recording_copy(cluster, commands)
 
         try:
             action.undo(replace(self.targets, cluster=recording_cluster, queries=None), baseline)
@@ -133,9 +126,10 @@ class ActionRunner:
         except LabError:
             heal.close_ledger_entry(self.ledger, entry)  # Nothing has changed yet.
             raise
+        return entry
 
-    def record_failure(self, action: OperatorAction, step: int, error: LabError) -> None:
-        """Record that a step of the runbook could not be started."""
+    def record_failure(self, action: OperatorAction, runbook_index: int, error: LabError) -> None:
+        """Record that an action of the runbook could not be started."""
         self._last_number += 1
         self.recorder.record(
             "action",
@@ -143,7 +137,7 @@ class ActionRunner:
             action=action.action,
             change="failed",
             number=self._last_number,
-            step=step,
+            step=runbook_index,
             reason=f"{error.failure}: {error.cause}",
         )
 
@@ -152,7 +146,7 @@ class ActionRunner:
         started = self.in_place.get(name)
         if started is None:
             raise Refused(f"release {name}", "it is not in place", "lab act")
-        if started.is_released:
+        if started.is_releasing:
             raise Refused(f"release {name}", "it is already being released", "lab act")
 
         started.release_at_s = self.recorder.now_s()
@@ -188,13 +182,13 @@ class ActionRunner:
 
     def _advance_release(self, started: StartedAction, elapsed_s: float) -> None:
         """Do the part of a release that is due `elapsed_s` after its beginning."""
-        if not started.is_released:
+        if not started.is_releasing:
             if not started.is_witnessed:  # This is the last chance to see its effect.
                 self._apply_and_check(started)
-            started.is_released = True
+            started.is_releasing = True
             self._record(started, "released")
 
-        # Shed load returns in steps, and the last step is the undo itself. With 3 steps that are
+        # Shed load returns in parts, and the last part is the undo itself. With 3 parts that are
         # 10 s apart, a third of the load returns at once, another after 10 s, the rest after 20 s.
         action = started.action
         if isinstance(action, LoadShedding) and elapsed_s < (action.steps - 1) * action.step_s:
@@ -206,17 +200,17 @@ class ActionRunner:
             raise heal.not_healed_error([failure])
 
     def _readmit_load(self, started: StartedAction, action: LoadShedding, elapsed_s: float) -> None:
-        due_steps = 1 + int(elapsed_s / action.step_s)  # The first step is due at once.
-        if due_steps <= started.readmitted_steps:
+        due_parts = 1 + int(elapsed_s / action.step_s)  # The first part is due at once.
+        if due_parts <= started.readmitted_parts:
             return
 
-        share = due_steps / action.steps
+        share = due_parts / action.steps
         try:
             action.readmit(self.targets, started.baseline, share)
         except LabError as error:
             self._record_problem(started, error)
         else:
-            started.readmitted_steps = due_steps
+            started.readmitted_parts = due_parts
             self._record(started, "readmitted", share=round(share, 3))
 
     def undo_all(self) -> list[heal.HealFailure]:
@@ -229,9 +223,9 @@ class ActionRunner:
         return failures
 
     def _undo(self, started: StartedAction) -> heal.HealFailure | None:
-        failure = heal.heal_entry(started.entry, self.targets.cluster, self.targets)
-        if failure is None:
-            failure = heal.close_ledger_entry(self.ledger, started.entry)
+        failure = heal.heal_and_close_entry(
+            started.entry, self.ledger, self.targets.cluster, self.targets
+        )
         self.watchdog.ledger_changed()
         if failure:
             return failure

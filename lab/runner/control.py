@@ -7,6 +7,8 @@ and writes `NAME.reply`:
     request   {"verb": "start", "action": "scale-app", "settings": {"for_s": "60"}}
     reply     {"message": "scale-app has started."}
     or        {"refused": [WHAT, WHY, ADVICE]}, or the same with "failed"
+
+The folder also has the file `ready`, and the address of the live page for `lab act --open`.
 """
 
 import contextlib
@@ -15,7 +17,7 @@ import shutil
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import Literal, TypedDict
 from uuid import uuid4
 
 from lab.core.clock import Clock
@@ -49,11 +51,19 @@ class OperatorCommand:
     settings: dict[str, str] = field(default_factory=dict)
 
 
+class _Reply(TypedDict, total=False):
+    """Has exactly one of these keys. An error is a list of what failed, why, and what to try."""
+
+    message: str
+    refused: list[str]
+    failed: list[str]
+
+
 class ControlServer:
     """Receives the commands, on the runner's side of the folder."""
 
-    def __init__(self, state: Path) -> None:
-        self._folder = state / CONTROL_FOLDER_NAME
+    def __init__(self, state_folder: Path) -> None:
+        self._folder = state_folder / CONTROL_FOLDER_NAME
 
     def reset(self, *, is_held: bool) -> None:
         """Remove the folder that a killed run has left, and create an empty one for a held run."""
@@ -90,7 +100,7 @@ class ControlServer:
 
 def _execute_for_reply(
     command: OperatorCommand, execute: Callable[[OperatorCommand], str]
-) -> dict[str, object]:
+) -> _Reply:
     """Execute a command. An error becomes the reply too, unless it aborts the run."""
     try:
         return {"message": execute(command)}
@@ -102,15 +112,15 @@ def _execute_for_reply(
         return {"failed": [error.tried, error.cause, error.next_step]}
 
 
-def send_command(command: OperatorCommand, state: Path, clock: Clock) -> str:
+def send_command(command: OperatorCommand, state_folder: Path, clock: Clock) -> str:
     """Send a command to the held run, wait for its reply, and return the reply's message.
 
     Raises:
         Refused: no run takes commands, or the run refuses this one.
         Unavailable: the command failed, or there was no reply in time.
     """
-    find_held_run(state)  # This raises unless a run takes commands.
-    folder = state / CONTROL_FOLDER_NAME
+    find_held_run(state_folder)  # This raises unless a run takes commands.
+    folder = state_folder / CONTROL_FOLDER_NAME
     subject = command.action or "the run"
     what = f"{command.verb} {subject}"
 
@@ -130,13 +140,13 @@ def send_command(command: OperatorCommand, state: Path, clock: Clock) -> str:
         request_file.unlink(missing_ok=True)  # Withdraw a request that was not claimed.
 
     if "message" in reply:
-        return str(reply["message"])
+        return reply["message"]
     if "refused" in reply:
         raise Refused(*reply["refused"])
     raise Unavailable(*reply["failed"])
 
 
-def _await_reply(reply_file: Path, clock: Clock) -> Any:
+def _await_reply(reply_file: Path, clock: Clock) -> _Reply:
     """Return the reply. Raise `OSError` if the time is up or the run has removed the folder."""
 
     def why_still_waiting() -> str | None:
@@ -144,17 +154,19 @@ def _await_reply(reply_file: Path, clock: Clock) -> Any:
             return "no reply"
         return None
 
-    poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S)
-    return json.loads(reply_file.read_text(encoding="utf-8"))
+    if problem := poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S):
+        raise TimeoutError(problem)
+    reply: _Reply = json.loads(reply_file.read_text(encoding="utf-8"))
+    return reply
 
 
-def find_held_run(state: Path) -> Path:
+def find_held_run(state_folder: Path) -> Path:
     """Return the folder of this user's held run, or raise `Refused` if there is none."""
-    run_folder = active_run_folder(state / LOCK.name)
+    run_folder = active_run_folder(state_folder / LOCK.name)
     if run_folder is None:
         raise Refused("act in a run", "no run is active", "lab run rehearsal --hold")
 
-    control_folder = state / CONTROL_FOLDER_NAME
+    control_folder = state_folder / CONTROL_FOLDER_NAME
     if not control_folder.is_dir():
         raise Refused("act in a run", "the active run is not held", "lab run rehearsal --hold")
 

@@ -2,7 +2,8 @@
 
 An experiment may expect certain *links*, the numbered steps of the cascading failure. Such a run
 stops some time after all of them have *fired*, that is, were seen in the samples. A run that
-expects no link stops once the platform is calm.
+expects no link stops once the platform is *calm*: it is steady, no node lacks CPU, and no flood of
+logs is yet to come.
 """
 
 from dataclasses import dataclass
@@ -32,33 +33,35 @@ class EarlyStop:
         if self.experiment.expected.links:
             if self._stop_at_s is None:
                 self._stop_at_s = self._poll_for_stop_time_s()
-            may_stop = self._stop_at_s is not None and self.recorder.now_s() >= self._stop_at_s
-            state = "stopped early, because the expected links have fired"
+            if self._stop_at_s is None or self.recorder.now_s() < self._stop_at_s:
+                return False
+            reason = "stopped early, because the expected links have fired"
+        elif self._poll_for_calm():
+            reason = "stopped early, because the platform is calm"
         else:
-            may_stop = self._poll_for_calm()
-            state = "stopped early, because the platform is calm"
+            return False
 
-        if may_stop:
-            reason_code = ReasonCode.STOPPED_EARLY.value
-            self.recorder.record("recovery", sync=True, state=state, reason_code=reason_code)
-        return may_stop
+        reason_code = ReasonCode.STOPPED_EARLY.value
+        self.recorder.record("recovery", sync=True, state=reason, reason_code=reason_code)
+        return True
 
     def _poll_for_stop_time_s(self) -> float | None:
         """Return when a run that expects links may stop, or None if that is not known yet."""
         expected = set(self.experiment.expected.links)
-        fired_at_s = self.runbook.fired_at_s
 
         # A link is judged only until it fires, because judging takes CPU from the nodes.
-        judgement = self.judge.poll(expected - fired_at_s.keys(), judge_recovery=False)
-        if judgement is None:
+        awaited = expected - self.runbook.fired_at_s.keys()
+        judgement = self.judge.poll(awaited, judge_recovery=False)
+        if judgement is None:  # The judge has no new answer yet.
             return None
-        fired_at_s.update(judgement.fired)
+        self.runbook.note_fired_links(judgement.fired)
+        fired_at_s = self.runbook.fired_at_s
 
         # The run must also last long enough to show whether the platform stays down (metastable).
-        if judgement.metastable_decided_at_s is None or not expected.issubset(fired_at_s):
+        if judgement.metastable_decidable_at_s is None or not expected.issubset(fired_at_s):
             return None
         last_fired_s = max(fired_at_s[link] for link in expected)
-        return max(judgement.metastable_decided_at_s, last_fired_s + WATCH_AFTER_LAST_LINK_S)
+        return max(judgement.metastable_decidable_at_s, last_fired_s + WATCH_AFTER_LAST_LINK_S)
 
     def _poll_for_calm(self) -> bool:
         """Return whether the recovery has lasted `recovery_s_min`, and the platform is calm."""
@@ -67,5 +70,5 @@ class EarlyStop:
         if self.recorder.now_s() < recovery_begin_s + (experiment.recovery_s_min or 0):
             return False
 
-        judgement = self.judge.poll((), judge_recovery=False, judge_calm=True)
+        judgement = self.judge.poll(awaited=(), judge_recovery=False, judge_calm=True)
         return judgement is not None and judgement.is_calm

@@ -26,13 +26,13 @@ INPUTS_FILE = "inputs.json"
 
 
 @contextlib.contextmanager
-def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterator[Path]:
-    """Create the folder that `choose_folder` returns, and remove it again if it stays empty."""
+def run_folder(name: str, out: Path | None, runs_folder: Path, clock: Clock) -> Iterator[Path]:
+    """Create the folder that `choose_folder` returns. A new one is removed if it stays empty."""
     if out is None:
-        folder = _create_default_folder(name, runs, clock)
+        folder = _create_default_folder(name, runs_folder, clock)
         is_new = True
     else:
-        folder = choose_folder(name, out, runs, clock)
+        folder = choose_folder(name, out, runs_folder, clock)
         is_new = not folder.exists()
         make_folder(folder)
 
@@ -44,25 +44,28 @@ def run_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Iterato
                 folder.rmdir()
 
 
-def _create_default_folder(name: str, runs: Path, clock: Clock) -> Path:
+def _create_default_folder(name: str, runs_folder: Path, clock: Clock) -> Path:
+    """Create `runs/UTC-name`, and choose again whenever another run takes the name first."""
     while True:
-        folder = choose_folder(name, None, runs, clock)
+        folder = choose_folder(name, None, runs_folder, clock)
         try:
             folder.mkdir(parents=True)
         except OSError as error:
-            if isinstance(error, FileExistsError) and runs.is_dir():
-                continue  # Another run has just taken this name.
-            raise _unwritable_error(folder, error) from error
-        return folder
+            # A broken link in place of `runs` raises the same error, and would do so forever.
+            is_name_taken = isinstance(error, FileExistsError) and runs_folder.is_dir()
+            if not is_name_taken:
+                raise _unwritable_error(folder, error) from error
+        else:
+            return folder
 
 
-def choose_folder(name: str, out: Path | None, runs: Path, clock: Clock) -> Path:
+def choose_folder(name: str, out: Path | None, runs_folder: Path, clock: Clock) -> Path:
     """Return `out` if it is given, or else an unused `runs/UTC-name`. This creates nothing.
 
     Raises:
         Refused: `out` exists and is not an empty folder, or the disk has too little space.
     """
-    default = runs / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
+    default = runs_folder / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
     try:
         if out is None:
             folder = _unused_folder_path(default)

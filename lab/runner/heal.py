@@ -2,16 +2,17 @@
 
 The *ledger* is a file with one entry for each change to the cluster. An entry has all that is
 needed to heal it, so this also works in another process after the run has died. An entry is closed
-only once the cluster confirms the heal.
+only once the cluster confirms the heal. Its field `fault` names the change, of whatever kind.
 
 The functions for a single entry return a failure instead of raising it, so that their callers go
 on to heal the other entries.
 """
 
 from collections.abc import Callable, Sequence
+from copy import copy
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, NotHealed
@@ -50,8 +51,12 @@ class HealFailure:
 
 @dataclass(frozen=True, slots=True)
 class _Undo:
+    """Holds the functions that heal an entry, and that check whether it is healed."""
+
     heal: Callable[[], None]
     is_active: Callable[[], bool]
+    is_slow: bool = False  # The heal gets `SHIPPER_TEST_HEAL_TIMEOUT_S`.
+    ends_with_cluster: bool = False  # Nothing is left to undo if the cluster has stopped.
 
 
 def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
@@ -64,7 +69,7 @@ def claim_and_heal(ledger: Ledger, cluster: Cluster) -> list[str]:
     cluster.nodes.acquire_client_lock()
     healed = heal_open_faults(ledger, cluster)
 
-    # The node agent knows the same faults as the ledger, unless one of their files is lost.
+    # The agent on the nodes keeps its own list. Undo what only it knows, as after a lost ledger.
     cluster.nodes.undo_all()
     return healed
 
@@ -82,13 +87,13 @@ def heal_and_close(entries: Sequence[LedgerEntry], ledger: Ledger, cluster: Clus
     """
     # Kafka's quota goes last, because its end releases a flood of logs that would take down nodes
     # whose CPU is still limited.
-    newest_first = reversed(entries)
-    in_order = sorted(newest_first, key=lambda entry: entry.fault == BROKER_QUOTA)
+    quotas = [entry for entry in reversed(entries) if entry.fault == BROKER_QUOTA]
+    others = [entry for entry in reversed(entries) if entry.fault != BROKER_QUOTA]
 
     healed: list[str] = []
     failures: list[HealFailure] = []
-    for entry in in_order:
-        failure = heal_entry(entry, cluster) or close_ledger_entry(ledger, entry)
+    for entry in others + quotas:
+        failure = heal_and_close_entry(entry, ledger, cluster)
         if failure:
             failures.append(failure)
         else:
@@ -99,6 +104,15 @@ def heal_and_close(entries: Sequence[LedgerEntry], ledger: Ledger, cluster: Clus
     return healed
 
 
+def heal_and_close_entry(
+    entry: LedgerEntry, ledger: Ledger, cluster: Cluster, targets: Targets | None = None
+) -> HealFailure | None:
+    """Call `heal_entry`, and close the entry if that succeeds. Return the failure, if any."""
+    if failure := heal_entry(entry, cluster, targets):
+        return failure
+    return close_ledger_entry(ledger, entry)
+
+
 def heal_entry(
     entry: LedgerEntry, cluster: Cluster, targets: Targets | None = None
 ) -> HealFailure | None:
@@ -106,56 +120,60 @@ def heal_entry(
 
     The run's own process passes `targets`, so that an undo can also reach its load generator.
     """
-    settings = (BROKER_QUOTA, CPU_LIMITS, CPU_PRIORITY)
-    if entry.fault not in {*ACTIONS, *OPERATOR_ACTIONS, *SHIPPER_TEST_FAULTS, *settings}:
+    undo = _undo_for(entry, targets or Targets(cluster))
+    if undo is None:
         return HealFailure(entry, f"unknown fault {entry.fault!r}")
 
-    undo = _undo_for(entry, targets or Targets(cluster))
     attempt = partial(_try_healing, entry, undo, cluster)
-    timeout_s = HEAL_TIMEOUT_S
-    if entry.fault in SHIPPER_TEST_FAULTS:
-        timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S
-
+    timeout_s = SHIPPER_TEST_HEAL_TIMEOUT_S if undo.is_slow else HEAL_TIMEOUT_S
     problem = poll(cluster.clock, attempt, timeout_s, POLL_INTERVAL_S)
     if problem is None:
         return None
     return HealFailure(entry, f"{problem}, after {timeout_s:g} s")
 
 
-def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo:
-    """Return the functions that heal this kind of entry, and that check whether it is healed."""
+def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo | None:
+    """Return how to heal an entry, or None if this version of the lab does not know its kind."""
+    name = entry.fault
     cluster = targets.cluster
 
-    if entry.fault == CPU_LIMITS:
-        managed = cast("ManagedCluster", cluster)
-        return _Undo(managed.remove_cpu_limits, managed.has_cpu_limits)
-    if entry.fault == CPU_PRIORITY:
+    if name == CPU_LIMITS:
+        managed = cast("ManagedCluster", cluster)  # Only the lab's own cluster gets limits.
+        return _Undo(managed.remove_cpu_limits, managed.has_cpu_limits, ends_with_cluster=True)
+    if name == CPU_PRIORITY:
         return _Undo(cluster.nodes.restore_priority, cluster.nodes.has_priority)
-    if entry.fault == BROKER_QUOTA:
+    if name == BROKER_QUOTA:
         quota = cluster.broker_quota()
-        return _Undo(quota.remove, is_active=lambda: quota.read() is not None)
+        return _Undo(quota.remove, lambda: quota.read() is not None, ends_with_cluster=True)
 
-    # Another version of the lab may have written the record. So it is loaded with
+    # Another version of the lab may have written the record. So both branches load it with
     # `model_construct`, which validates nothing and ignores unknown fields.
-    if entry.fault in OPERATOR_ACTIONS:
-        action = OPERATOR_ACTIONS[entry.fault].model_construct(**entry.record["settings"])
+    if name in OPERATOR_ACTIONS:
+        action = OPERATOR_ACTIONS[name].model_construct(**entry.record["settings"])
         baseline = entry.record["baseline"]
         return _Undo(
             heal=partial(action.undo, targets, baseline),
             is_active=partial(action.is_active, targets, baseline),
         )
 
-    fault_class = (ACTIONS | SHIPPER_TEST_FAULTS)[entry.fault]
-    # A fault has its name in the field `fault`, and a remedy in `remedy`.
-    fields = {**entry.record, "fault": entry.fault, "remedy": entry.fault}
-    fault = fault_class.model_construct(**fields)
-    return _Undo(partial(fault.heal, cluster), partial(fault.is_active, cluster))
+    faults_and_remedies = ACTIONS | SHIPPER_TEST_FAULTS  # A remedy is a fix with a planned time.
+    if name in faults_and_remedies:
+        # A fault keeps its name in the field `fault`, a remedy in `remedy`. Each ignores the other.
+        fields = {**entry.record, "fault": name, "remedy": name}
+        fault = faults_and_remedies[name].model_construct(**fields)
+        return _Undo(
+            heal=partial(fault.heal, cluster),
+            is_active=partial(fault.is_active, cluster),
+            is_slow=name in SHIPPER_TEST_FAULTS,
+        )
+    return None
 
 
 def _try_healing(entry: LedgerEntry, undo: _Undo, cluster: Cluster) -> str | None:
     """Heal the entry once, and delete the node agent's undo commands. Return any problem."""
     try:
-        if not _has_ended_with_cluster(entry, cluster):
+        has_ended = undo.ends_with_cluster and _is_stopped(cluster)
+        if not has_ended:
             undo.heal()
             if undo.is_active():
                 return "it is still active"
@@ -167,17 +185,19 @@ def _try_healing(entry: LedgerEntry, undo: _Undo, cluster: Cluster) -> str | Non
     return None
 
 
-def _has_ended_with_cluster(entry: LedgerEntry, cluster: Cluster) -> bool:
-    """Return whether the entry is a setting of a cluster that has stopped, as after a reboot.
-
-    The lab never reuses such a cluster, so nothing is left to undo.
-    """
-    # A simulated run loads this module, but must load no client.
+def _is_stopped(cluster: Cluster) -> bool:
+    """Return whether the cluster is down, as after a reboot. The lab never reuses it then."""
+    # The import is late, so that a simulated run need not load the Kubernetes client.
     from lab.platform.cluster import ManagedCluster  # noqa: PLC0415
 
-    if entry.fault not in (BROKER_QUOTA, CPU_LIMITS):
-        return False
     return isinstance(cluster, ManagedCluster) and not cluster.running_nodes()
+
+
+def recording_copy(cluster: Cluster, commands: list[dict[str, Any]]) -> Cluster:
+    """Return a cluster that appends its nodes' commands to `commands` instead of running them."""
+    recording_cluster = copy(cluster)
+    recording_cluster.nodes = cluster.nodes.recording_copy(commands)
+    return recording_cluster
 
 
 def open_ledger_entry(ledger: Ledger, entry: LedgerEntry, name: str, on_failure: str) -> None:

@@ -1,14 +1,15 @@
 """Takes one fault from its injection to its heal, and records each state in the run's history.
 
-    open -> injected -> witnessed (its effect was seen) -> healed -> closed (in the ledger)
+    open (about to be injected) -> injected -> witnessed (its effect was seen) -> healed -> closed
 
-The *ledger* is the file from which any process can heal the faults of a run that has died.
-`lab.runner.injector` writes the fault to it first, and decides when and in which thread each of
-these steps runs.
+A fault is *closed* when it leaves the *ledger*, the file from which any process can heal the faults
+of a run that has died. `lab.runner.injector` writes the fault to the ledger first, and decides when
+and in which thread each step runs.
+
+A *remedy*, a fix that is applied at a planned time, takes the same steps. `Action` covers both.
 """
 
 from contextlib import suppress
-from copy import copy
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -19,7 +20,7 @@ from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
 from lab.history.recorder import Recorder
 from lab.runner.effect_check import EffectCheck
-from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry
+from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry, recording_copy
 
 ACTIVE_TIMEOUT_S = 5.0
 """A fault must become active within this time. Even a busy machine needs only milliseconds."""
@@ -28,8 +29,8 @@ EFFECT_TIMEOUT_S = 30.0
 """The verdict is unknown unless a fault's effect is seen within this time and before its heal. On
 two busy cores, Kubernetes can take more than 10 s to create the first pod of a redeployment."""
 
-FIRST_LOOK_S = 2.0
-"""The planned heal of a very short fault waits this long for the first check of its effect."""
+EFFECT_CHECK_WAIT_S = 2.0
+"""A caller that needs the result of a running check of the effect waits this long for it."""
 
 POLL_INTERVAL_S = 0.05
 
@@ -44,19 +45,13 @@ class _PlannedHit:
 
 @dataclass(slots=True, eq=False)
 class Injection:
-    """Injects and heals one fault. Except for `abandon`, one thread at a time may use it.
+    """Injects and heals one fault. Except for `abandon`, one thread at a time may use it."""
 
-    Args:
-        number: the index of the fault in the experiment.
-        planned_heal_s: when the run means to heal the fault, on the monotonic clock.
-        last_event: is recorded as the cause of the fault's next event.
-    """
-
-    number: int
-    fault: Action
+    number: int  # the index of the fault in the experiment
+    action: Action
     entry: LedgerEntry
-    planned_heal_s: float
-    last_event: int
+    planned_heal_s: float  # when the run means to heal the fault, on the monotonic clock
+    last_event: int  # the cause of the fault's next event
     cluster: Cluster
     ledger: Ledger
     recorder: Recorder
@@ -67,7 +62,7 @@ class Injection:
     _effect_check: EffectCheck | None = None
 
     @property
-    def awaits_effect(self) -> bool:
+    def is_effect_pending(self) -> bool:
         return self._effect_check is not None
 
     @property
@@ -76,9 +71,12 @@ class Injection:
         return bool(hits) and hits[0].due_s <= self.cluster.clock.now_s()
 
     def register_undo(self, entry: LedgerEntry) -> None:
-        """Give the node agent the commands that undo the fault at the entry's deadline."""
-        fault = self.fault
-        if not isinstance(fault, Fault):  # It is a planned fix, which the node agent does not undo.
+        """Give the agent on the nodes the commands that undo the fault at the entry's deadline.
+
+        `entry` is `self.entry`, or the second entry that `abandon` writes.
+        """
+        fault = self.action
+        if not isinstance(fault, Fault):  # The agent does not undo a remedy.
             return
 
         try:
@@ -92,46 +90,49 @@ class Injection:
                 "lab doctor; then run again",
             ) from error
 
-    def inject(self) -> None:
+    def apply(self) -> None:
         """Inject the fault, wait until it is active, and start to check for its effect."""
         self._has_begun = True
-        fault = self.fault
-        clock = self.cluster.clock
+        fields = self.action.history_fields(self.cluster.app_nodes)
+        self._record("open", blast_radius=self.action.blast_radius, **fields)
 
-        fields = fault.history_fields(self.cluster.app_nodes)
-        self._record("open", blast_radius=fault.blast_radius, **fields)
-        fault.inject(self.cluster)
-
-        problem = poll(clock, self._why_not_active, ACTIVE_TIMEOUT_S, POLL_INTERVAL_S)
-        if problem:
-            cause = f"the fault was applied but is not active: {problem}"
-            advice = "lab doctor; then run again"
-            raise Aborted(f"inject {fault.name} on {fault.target}", cause, advice)
+        self.action.inject(self.cluster)
+        self._await_active()
         self._record("injected")
+        self._schedule_hits()
 
-        for index, after_s in enumerate(fault.hit_times_s):
-            self._planned_hits.append(_PlannedHit(index, due_s=clock.now_s() + after_s))
-        if self.is_hit_due:
-            self.make_next_hit()
-
-        deadline_s = min(clock.now_s() + EFFECT_TIMEOUT_S, self.planned_heal_s)
-        self._effect_check = EffectCheck(fault, self.cluster, deadline_s)
+        deadline_s = min(self.cluster.clock.now_s() + EFFECT_TIMEOUT_S, self.planned_heal_s)
+        self._effect_check = EffectCheck(self.action, self.cluster, deadline_s)
         self.check_effect()
+
+    def _await_active(self) -> None:
+        problem = poll(self.cluster.clock, self._why_not_active, ACTIVE_TIMEOUT_S, POLL_INTERVAL_S)
+        if problem:
+            what = f"inject {self.action.name} on {self.action.target}"
+            cause = f"the fault was applied but is not active: {problem}"
+            raise Aborted(what, cause, "lab doctor; then run again")
 
     def _why_not_active(self) -> str | None:
         # An error does not end the wait, because the fault itself may cause it.
         try:
-            is_active = self.fault.is_active(self.cluster)
+            is_active = self.action.is_active(self.cluster)
         except LabError as error:
             return f"the last check failed: {error.tried}: {error.cause}"
         except ValueError as error:  # A busy Docker daemon can lose a program's output.
             return f"the last check had no usable answer: {error}"
         return None if is_active else f"timed out after {ACTIVE_TIMEOUT_S:g} s"
 
+    def _schedule_hits(self) -> None:
+        for index, after_s in enumerate(self.action.hit_times_s):
+            due_s = self.cluster.clock.now_s() + after_s
+            self._planned_hits.append(_PlannedHit(index, due_s))
+        if self.is_hit_due:
+            self.make_next_hit()
+
     def make_next_hit(self) -> None:
         hit = self._planned_hits.pop(0)
         began_s = self.recorder.now_s()
-        pods = self.fault.hit_pods(self.cluster, hit.index)
+        pods = self.action.hit_pods(self.cluster, hit.index)
         self._record("hit", at_s=began_s, pods=list(pods))
 
     def check_effect(self, wait_s: float = 0.0) -> None:
@@ -146,43 +147,43 @@ class Injection:
             self._record("witnessed")
 
     def await_effect(self) -> None:
-        self.check_effect(FIRST_LOOK_S)
-        while self.awaits_effect:
+        self.check_effect(EFFECT_CHECK_WAIT_S)
+        while self.is_effect_pending:
             self.cluster.clock.sleep(POLL_INTERVAL_S)
-            self.check_effect(FIRST_LOOK_S)
+            self.check_effect(EFFECT_CHECK_WAIT_S)
 
-    def heal(self, cause: int | None) -> HealFailure | None:
-        """Heal the fault and close it in the ledger. Return the failure, if any.
+    def undo_as_planned(self, cause: int) -> HealFailure | None:
+        """Call `undo` for the step of the timeline whose event is `cause`."""
+        if self._has_begun:
+            # Even a very short fault gets one check of its effect.
+            if self._effect_check and self._effect_check.finished_attempts == 0:
+                self.check_effect(EFFECT_CHECK_WAIT_S)
+            self.last_event = cause
+        return self.undo()
 
-        `cause` is the event of the step that planned this heal, or None during a clean-up.
-        """
-        if self._has_begun:  # Otherwise only the ledger has changed.
-            if cause is not None:
-                self._await_first_effect_check()
-                self.last_event = cause
-            self._effect_check = None
+    def undo(self) -> HealFailure | None:
+        """Heal the fault and close it in the ledger. Return the failure, or None on success."""
+        if not self._has_begun:  # Only the ledger has changed.
+            failure = close_ledger_entry(self.ledger, self.entry)
+            self.is_closed = failure is None
+            return failure
 
-            measurement = self._measure()
-            if failure := heal_entry(self.entry, self.cluster):
-                return failure
-            self._record("healed", **measurement)
+        self._effect_check = None
+        measurement = self._measure()
+        if failure := heal_entry(self.entry, self.cluster):
+            return failure
+        self._record("healed", **measurement)
 
         if failure := close_ledger_entry(self.ledger, self.entry):
             return failure
-
-        if self._has_begun:
-            self._record("closed")
+        self._record("closed")
         self.is_closed = True
         return None
-
-    def _await_first_effect_check(self) -> None:
-        if self._effect_check and self._effect_check.finished_attempts == 0:
-            self.check_effect(FIRST_LOOK_S)
 
     def _measure(self) -> dict[str, Any]:
         """Return fields for the `healed` event: what the fault measured, or why it could not."""
         try:
-            figures = self.fault.measure(self.cluster)
+            figures = self.action.measure(self.cluster)
         except LabError as error:
             return {"problem": error.cause}
         except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
@@ -201,12 +202,12 @@ class Injection:
         with suppress(Aborted):
             self.register_undo(second_entry)
         with suppress(Exception):
-            self.fault.heal(self.cluster)
+            self.action.heal(self.cluster)
 
     def _record(self, change: str, **details: Any) -> None:
         fields: dict[str, Any] = {
-            "fault": self.fault.name,
-            "target": self.fault.target,
+            "fault": self.action.name,
+            "target": self.action.target,
             "change": change,
             "number": self.number,
             **details,
@@ -221,13 +222,7 @@ class Injection:
 
 
 def undo_commands(fault: Fault, cluster: Cluster) -> list[dict[str, Any]]:
-    """Return the node agent's commands that undo a fault.
-
-    They are found by running the fault's `heal` on a copy of the cluster that only records them.
-    """
+    """Return the commands that the fault's `heal` would send to the node agent."""
     commands: list[dict[str, Any]] = []
-    recording_cluster = copy(cluster)
-    recording_cluster.nodes = cluster.nodes.recording_copy(commands)
-
-    fault.heal(recording_cluster)
+    fault.heal(recording_copy(cluster, commands))
     return commands

@@ -1,11 +1,15 @@
 """Injects and heals the faults of a run, so that none outlives the run.
 
 Before a fault is injected, it is written to the *ledger*, a file from which any process can heal
-it, and the node agent stores its undo commands. `lab.runner.injection` has the steps of one fault.
+it, and the agent on the nodes stores its undo commands. `Injection` has the steps of one fault.
 
 A *change* is a call that acts on the cluster for a fault, such as its injection or its heal. An
 experiment makes its changes in background threads (`begin_inject`, `begin_heal`), so that a slow
-fault delays no other. A shipper test calls `inject` and `heal`, which block.
+fault delays no other. A test of a log shipper calls `inject` and `heal`, which block.
+
+A fault is *open* from its entry in the ledger until its heal. Its changes run one at a time. When
+the run ends, `heal_all` cancels those that have not begun, waits for the running one, and heals the
+fault. If that change hangs, the fault is *abandoned*: the change heals it whenever it returns.
 """
 
 import threading
@@ -29,28 +33,21 @@ WATCHDOG_GRACE_S = 30.0
 needs seconds to answer the runner."""
 
 CHANGE_TIMEOUT_S = 60.0
-"""An ending run waits this long for a change under way. Chosen: twice the time-out of a heal."""
+"""An ending run waits this long for a running change, which is twice the time-out of a heal."""
 
 
 @dataclass(slots=True, eq=False)
 class _OpenFault:
-    """Queues the changes of a fault that is not healed yet. Only the run's thread writes to it.
-
-    Args:
-        changes: run one at a time and in this order. `advance` removes those that have ended.
-        lock: is held by the thread that is changing the fault.
-        is_heal_queued: `begin_heal` was called, so the fault may leave the ledger at any moment.
-        is_abandoned: the run no longer waits for the running change, which must then undo itself.
-    """
+    """Holds the queue of one open fault. Only the run's thread writes its fields."""
 
     injection: Injection
-    changes: list[Future[None]] = field(default_factory=list)
-    lock: threading.Lock = field(default_factory=threading.Lock)
-    is_heal_queued: bool = False
-    is_abandoned: bool = False
+    changes: list[Future[None]] = field(default_factory=list)  # in order, until collected
+    lock: threading.Lock = field(default_factory=threading.Lock)  # held during a change
+    is_heal_queued: bool = False  # The fault may leave the ledger at any moment.
+    is_abandoned: bool = False  # The running change must heal the fault when it ends.
 
     @property
-    def is_idle(self) -> bool:
+    def are_changes_done(self) -> bool:
         return all(change.done() for change in self.changes)
 
     def collect_ended_changes(self) -> None:
@@ -75,9 +72,9 @@ class FaultInjector:
     watchdog: Watchdog
     shield: Callable[[], AbstractContextManager[None]] = nullcontext
 
-    _open_faults: dict[int, _OpenFault] = field(default_factory=dict)
-    _ever_injected: list[Injection] = field(default_factory=list)
-    _is_run_ending: bool = False
+    _open_faults: dict[int, _OpenFault] = field(init=False, default_factory=dict)
+    _ever_injected: list[Injection] = field(init=False, default_factory=list)
+    _is_run_ending: bool = field(init=False, default=False)
 
     # Injecting
 
@@ -88,10 +85,10 @@ class FaultInjector:
             Aborted: the undo cannot be stored, so nothing was injected; or the fault is not active.
         """
         open_fault = self._open_in_ledger(number, fault, heal_by_s, cause)
-        self._inject(open_fault.injection)
+        self._register_and_apply(open_fault.injection)
 
     def await_effects(self) -> None:
-        """After `inject`, wait until each open fault's effect is seen or its time is up."""
+        """After `inject`, wait until each fault visibly affects the cluster or its time is up."""
         for open_fault in self._open_faults.values():
             open_fault.injection.await_effect()
 
@@ -103,22 +100,22 @@ class FaultInjector:
         cause: int,
         when_done: Callable[[], object],
     ) -> None:
-        """Do `inject` in the background, and call `when_done` there. `advance` raises any error."""
+        """Open the fault, and queue its injection and `when_done`. `advance` raises any error."""
         # The heal of an earlier fault on the same resource would undo this injection.
         conflicting_changes: list[Future[None]] = []
         for earlier in self._open_faults.values():
-            if earlier.is_heal_queued and earlier.injection.fault.resources & fault.resources:
+            if earlier.is_heal_queued and earlier.injection.action.resources & fault.resources:
                 conflicting_changes += earlier.changes
 
         open_fault = self._open_in_ledger(number, fault, heal_by_s, cause)
 
-        def inject() -> None:
+        def apply_if_still_open() -> None:
             # The watchdog may have closed the entry while the injection waited.
             self._require_in_ledger([open_fault.injection.entry])
-            self._inject(open_fault.injection)
+            self._register_and_apply(open_fault.injection)
             when_done()
 
-        self._queue_change(open_fault, inject, after=conflicting_changes)
+        self._queue_change(open_fault, apply_if_still_open, after=conflicting_changes)
 
     def _open_in_ledger(
         self, number: int, fault: Action, heal_by_s: float, cause: int
@@ -131,16 +128,23 @@ class FaultInjector:
         open_ledger_entry(self.ledger, entry, fault.name, on_failure="nothing was injected")
 
         injection = Injection(
-            number, fault, entry, heal_by_s, cause, self.cluster, self.ledger, self.recorder
+            number,
+            fault,
+            entry,
+            planned_heal_s=heal_by_s,
+            last_event=cause,
+            cluster=self.cluster,
+            ledger=self.ledger,
+            recorder=self.recorder,
         )
         self._open_faults[number] = _OpenFault(injection)
         self.watchdog.ledger_changed()
         return self._open_faults[number]
 
-    def _inject(self, injection: Injection) -> None:
+    def _register_and_apply(self, injection: Injection) -> None:
         injection.register_undo(injection.entry)
         self._ever_injected.append(injection)
-        injection.inject()
+        injection.apply()
 
     # Changes in the background
 
@@ -170,7 +174,7 @@ class FaultInjector:
             open_fault.changes.append(in_background(f"fault-{injection.number}", change_in_turn))
 
     def advance(self) -> None:
-        """Collect ended changes, record visible effects and let faults act again, without waiting.
+        """Collect ended changes, check whether the faults work, and repeat those that are due.
 
         Raises:
             LabError: a change in the background has failed. For a heal, this is `NotHealed`.
@@ -189,20 +193,20 @@ class FaultInjector:
             if injection.is_hit_due:  # For example, `kill-pod` is to kill its next pod.
                 self._queue_change(open_fault, injection.make_next_hit)
 
-    def is_changing(self, number: int) -> bool:
+    def has_pending_change(self, number: int) -> bool:
         """Return whether the fault has a change that `advance` has not collected yet."""
         return number in self._open_faults and bool(self._open_faults[number].changes)
 
     @property
-    def is_waiting(self) -> bool:
+    def needs_fast_polling(self) -> bool:
         """Return whether a change is under way, or the effect of a fault has yet to be seen."""
-        faults = self._open_faults.values()
-        return any(fault.changes or fault.injection.awaits_effect for fault in faults)
+        open_faults = self._open_faults.values()
+        return any(each.changes or each.injection.is_effect_pending for each in open_faults)
 
-    def require_open_faults(self) -> None:
+    def abort_if_healed_elsewhere(self) -> None:
         """Raise `Aborted` if another process, such as the watchdog, has healed a fault early."""
-        faults = self._open_faults.values()
-        entries = [fault.injection.entry for fault in faults if not fault.is_heal_queued]
+        open_faults = self._open_faults.values()
+        entries = [each.injection.entry for each in open_faults if not each.is_heal_queued]
         if entries:
             self._require_in_ledger(entries)
 
@@ -216,40 +220,22 @@ class FaultInjector:
     # Healing
 
     def begin_heal(self, number: int, cause: int, when_done: Callable[[], object]) -> None:
-        """Do `heal` in the background, and call `when_done` there. `advance` raises any error."""
+        """Queue the fault's heal and `when_done`. `advance` raises any error."""
         open_fault = self._open_faults[number]
         open_fault.is_heal_queued = True
 
-        def heal() -> None:
-            failure = open_fault.injection.heal(cause)
+        def undo_or_raise() -> None:
+            failure = open_fault.injection.undo_as_planned(cause)
             if failure:
                 raise not_healed_error([failure])
             when_done()
 
-        self._queue_change(open_fault, heal)
+        self._queue_change(open_fault, undo_or_raise)
 
-    def heal(self, number: int, cause: int | None) -> HealFailure | None:
-        """Heal a fault if it is open, and close it in the ledger. Return the failure, if any."""
+    def heal(self, number: int) -> HealFailure | None:
+        """After `inject`, heal the fault if it is still open. Return the failure, if any."""
         open_fault = self._open_faults.get(number)
-        if open_fault is None:
-            return None
-        injection = open_fault.injection
-
-        # A change that still holds the lock hangs, since `heal_all` has already waited for it.
-        if not open_fault.lock.acquire(blocking=False):
-            open_fault.is_abandoned = True
-            injection.abandon(heal_by_s=self.cluster.clock.now_s() + WATCHDOG_GRACE_S)
-            problem = f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s"
-            return HealFailure(injection.entry, problem)
-
-        try:
-            failure = None if injection.is_closed else injection.heal(cause)
-        finally:
-            open_fault.lock.release()
-
-        if failure is None:
-            self._forget(number)
-        return failure
+        return self._undo_or_abandon(open_fault) if open_fault else None
 
     def heal_all(self) -> list[HealFailure]:
         """Heal every open fault, and return the failures. No further change begins.
@@ -263,7 +249,7 @@ class FaultInjector:
         while remaining:
             open_fault = _await_idle_fault(remaining)
             remaining.remove(open_fault)
-            failure = self.heal(open_fault.injection.number, cause=None)
+            failure = self._undo_or_abandon(open_fault)
             if failure:
                 failures.append(failure)
 
@@ -275,6 +261,25 @@ class FaultInjector:
                     failures.append(failure)
         return failures
 
+    def _undo_or_abandon(self, open_fault: _OpenFault) -> HealFailure | None:
+        injection = open_fault.injection
+
+        # Only a background change holds the lock. It hangs, since `heal_all` has waited for it.
+        if not open_fault.lock.acquire(blocking=False):
+            open_fault.is_abandoned = True
+            injection.abandon(heal_by_s=self.cluster.clock.now_s() + WATCHDOG_GRACE_S)
+            problem = f"its injection or heal was still under way after {CHANGE_TIMEOUT_S:g} s"
+            return HealFailure(injection.entry, problem)
+
+        try:
+            failure = None if injection.is_closed else injection.undo()
+        finally:
+            open_fault.lock.release()
+
+        if failure is None:
+            self._forget(injection.number)
+        return failure
+
     def _forget(self, number: int) -> None:
         del self._open_faults[number]
         self.watchdog.ledger_changed()
@@ -282,7 +287,7 @@ class FaultInjector:
 
 def _await_idle_fault(faults: Sequence[_OpenFault]) -> _OpenFault:
     """Wait until a fault has no change under way, and return it. On time-out, return the first."""
-    if not any(fault.is_idle for fault in faults):
+    if not any(fault.are_changes_done for fault in faults):
         last_changes = [fault.changes[-1] for fault in faults]
         wait(last_changes, timeout=CHANGE_TIMEOUT_S, return_when=FIRST_COMPLETED)
-    return next((fault for fault in faults if fault.is_idle), faults[0])
+    return next((fault for fault in faults if fault.are_changes_done), faults[0])

@@ -67,24 +67,26 @@ class Interrupts:
         finally:
             self._shield_depth -= 1
 
-        if not self._has_raised_once:
-            self.raise_if_interrupted()
+        self._raise_first_time_only()
 
     def stop_raising(self) -> None:
         """Never raise `Interrupted` from now on, because the run is already ending."""
         self._is_run_ending = True
 
     def raise_if_interrupted(self) -> None:
-        """Raise `Interrupted` if a signal has arrived, unless it is delayed or the run ends."""
+        """Raise `Interrupted` on each call after a signal, unless shielded or the run ends."""
         if self.received and self._shield_depth == 0 and not self._is_run_ending:
             self._has_raised_once = True
             raise Interrupted(self.received)
 
+    def _raise_first_time_only(self) -> None:
+        if not self._has_raised_once:
+            self.raise_if_interrupted()
+
     def _handle_signal(self, number: int, _frame: FrameType | None) -> None:
         if self.received is None:
             self.received = signal.Signals(number).name
-        if not self._has_raised_once:
-            self.raise_if_interrupted()
+        self._raise_first_time_only()
 
 
 def _is_main_thread() -> bool:

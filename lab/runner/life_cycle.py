@@ -24,36 +24,64 @@ from lab.runner.folder import choose_folder, require_free_space
 from lab.runner.heal import HealFailure, claim_and_heal, not_healed_error
 from lab.runner.injector import FaultInjector
 from lab.runner.interrupts import Interrupted, Interrupts
-from lab.runner.lock import RunLock, run_lock
+from lab.runner.lock import LockHolder, run_lock
 from lab.runner.watchdog_client import Watchdog
 
 Status = Literal["completed", "aborted", "interrupted"]
-Finish = Callable[[Status], Sequence[str] | None]
+CleanUp = Callable[[Status], Sequence[str] | None]
 T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
-    """Describes how a run ended.
+    """Describes how a run ended."""
 
-    Args:
-        folder: contains the history, however the run ended.
-        reason: the error and any lesser problems in one line, or "" if there were none.
-        error: is for the caller to raise, once it has judged the run.
-    """
-
-    folder: Path
+    folder: Path  # contains the history, however the run ended
     status: Status
-    reason: str
-    error: LabError | None
+    reason: str  # the error and any lesser problems in one line, or "" if there were none
+    error: LabError | None  # for the caller to raise, once it has judged the run
 
 
 @dataclass(slots=True)
 class _Ending:
-    """Holds the status and the error of a run during its clean-up, which can still fail."""
+    """Collects how a run has ended while it is healed and cleaned up, which can still fail.
+
+    The first error keeps its place, and later ones are added to its cause. Only a failure to heal
+    outranks it. An exception that ends the program is reported only if there is no other error.
+    """
 
     status: Status
     error: LabError | None
+    pending_exit: BaseException | None  # such as `SystemExit`, to raise after the last event
+    problems: Sequence[str] = ()  # what went wrong in the clean-up without failing the run
+
+    def retry_once_on_exit(self, function: Callable[[], T]) -> T:
+        """Call an idempotent function, and call it again if `SystemExit` or the like stops it."""
+        try:
+            return function()
+        except Exception:  # An ordinary error is not retried.
+            raise
+        except BaseException as program_exit:  # noqa: BLE001  # `run_and_heal` raises it again.
+            if self.pending_exit is None:
+                self.pending_exit = program_exit
+            return function()
+
+    def run_clean_up(self, clean_up: CleanUp) -> None:
+        """Call `clean_up`, and keep its problems, its error, or an exit that has arrived."""
+
+        def call_with_status() -> Sequence[str]:
+            return clean_up("interrupted" if self.pending_exit else self.status) or ()
+
+        try:
+            self.problems = self.retry_once_on_exit(call_with_status)
+        except NotHealed as error:  # No heal follows, so this must not be reported as healed late.
+            self.add_error(error)
+        except Exception as error:  # noqa: BLE001  # The history must end after any error.
+            self.add_error(_as_lab_error(error))
+
+        if self.pending_exit and not self.error:
+            self.status = "interrupted"
+            self.error = _as_lab_error(self.pending_exit)
 
     def add_error(self, later: LabError) -> None:
         """Fail the run. If it has failed already, merge both errors into one."""
@@ -74,32 +102,30 @@ class _Ending:
 class LifeCycle:
     """Takes one run from the lock to its last event.
 
-    `state` is the folder of the ledger and the lock. Use the class like this:
-
-        with life_cycle.claim_lab("run", name, out):
-            make_folder(life_cycle.folder)
-            injector = life_cycle.open_history()
-            outcome = life_cycle.run_and_heal(inject_faults, injector.heal_all, clean_up)
+    Within `claim_lab`, create `folder`, and call `open_history` and then `run_and_heal`.
     """
 
     # `claim_lab` sets the first two attributes, and `open_history` the other two.
     folder: Path
-    lock: RunLock
+    lock: LockHolder
     recorder: Recorder
     _history: HistoryWriter
 
     def __init__(
-        self, cluster: Cluster, clock: Clock, progress: Progress, watchdog: Watchdog, state: Path
+        self,
+        cluster: Cluster,
+        clock: Clock,
+        progress: Progress,
+        watchdog: Watchdog,
+        state_folder: Path,
     ) -> None:
-        self.ledger = Ledger(state / FAULT_LEDGER_FILE.name)
+        self.ledger = Ledger(state_folder / FAULT_LEDGER_FILE.name)
         self._cluster = cluster
         self._clock = clock
         self._progress = progress
         self._watchdog = watchdog
-        self._state = state
+        self._state_folder = state_folder
         self._interrupts = Interrupts()
-        # An exception that ends the program, such as `SystemExit`, waits here during the clean-up.
-        self._pending_exit: BaseException | None = None
 
     @contextmanager
     def claim_lab(self, noun: str, name: str, out: Path | None) -> Iterator[None]:
@@ -116,11 +142,11 @@ class LifeCycle:
             NotHealed: a fault of an earlier run cannot be healed.
             Aborted: a signal arrived before `run_and_heal`.
         """
-        lock_file = self._state / LOCK.name
+        lock_file = self._state_folder / LOCK.name
         with run_lock(lock_file, self._clock) as self.lock, self._interrupts.installed():
             try:
                 self.folder = choose_folder(name, out, Path("runs"), self._clock)
-                require_free_space(self._state)
+                require_free_space(self._state_folder)
 
                 with self._progress.step("Healing faults of earlier runs") as step:
                     healed = claim_and_heal(self.ledger, self._cluster)
@@ -148,14 +174,14 @@ class LifeCycle:
         self._watchdog.ensure_ready()
 
     def run_and_heal(
-        self, run: Callable[[], None], heal: Callable[[], list[HealFailure]], finish: Finish
+        self, run: Callable[[], None], heal: Callable[[], list[HealFailure]], clean_up: CleanUp
     ) -> RunOutcome:
         """Call the three functions in order, however the first one ends, and write the last event.
 
         Args:
             run: injects the faults.
             heal: heals them, and returns those that are not confirmed as healed.
-            finish: cleans up, and returns any problems that do not fail the run.
+            clean_up: gets the status so far, and returns any problems that do not fail the run.
 
         Raises:
             BaseException: an exception that ends the program or a test, such as `SystemExit`, is
@@ -164,76 +190,45 @@ class LifeCycle:
         ending = self._run_until_end(run)
 
         with self._progress.step("Healing") as step:
-            unhealed = self._retry_if_interrupted(heal)
+            unhealed = ending.retry_once_on_exit(heal)
             step.set_detail("not healed" if unhealed else "all faults healed")
 
-        problems = self._clean_up(finish, ending)
-        if self._pending_exit and not ending.error:
-            ending = _Ending("interrupted", _as_lab_error(self._pending_exit))
+        ending.run_clean_up(clean_up)
         if unhealed:
             ending.add_error(not_healed_error(unhealed))
 
-        outcome = self._end_history(ending, problems)
+        outcome = self._end_history(ending)
         self._watchdog.end()
 
-        if self._pending_exit:
+        if ending.pending_exit:
             all_healed = f"All faults are healed, and the history is in {self.folder}."
-            self._pending_exit.add_note(str(outcome.error) if unhealed else all_healed)
-            raise self._pending_exit
+            ending.pending_exit.add_note(str(outcome.error) if unhealed else all_healed)
+            raise ending.pending_exit
         return outcome
 
     def _run_until_end(self, run: Callable[[], None]) -> _Ending:
         """Return how `run` ended. From then on signals are ignored, so that none stops a heal."""
-        status: Status = "completed"
-        error: BaseException | None = None
-
-        # The outer `try` also catches a signal that arrives just after `run` has ended.
+        error: Exception | None = None
         try:
             try:
                 run()
             except Exception as failure:  # noqa: BLE001  # The run heals after any error.
-                status = "aborted"
                 error = failure
+            # A signal can raise until this call is done, so the outer `try` must still cover it.
             self._interrupts.stop_raising()
         except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` reports or raises it.
-            status = "interrupted"
-            error = interruption
-            if not isinstance(interruption, Interrupted):
-                self._pending_exit = interruption
+            self._interrupts.stop_raising()  # The interruption has skipped the call above.
+            pending_exit = None if isinstance(interruption, Interrupted) else interruption
+            return _Ending("interrupted", _as_lab_error(interruption), pending_exit)
 
-        self._interrupts.stop_raising()
-        return _Ending(status, None if error is None else _as_lab_error(error))
+        if error is None:
+            return _Ending("completed", error=None, pending_exit=None)
+        return _Ending("aborted", _as_lab_error(error), pending_exit=None)
 
-    def _clean_up(self, finish: Finish, ending: _Ending) -> Sequence[str]:
-        """Call `finish`, and return the problems that it reports. An error is added to `ending`."""
-
-        def call_finish() -> Sequence[str] | None:
-            return finish("interrupted" if self._pending_exit else ending.status)
-
-        try:
-            return self._retry_if_interrupted(call_finish) or ()
-        except NotHealed as error:
-            ending.add_error(error)
-        except Exception as error:  # noqa: BLE001  # The history must end after any error.
-            ending.add_error(_as_lab_error(error))
-        return ()
-
-    def _retry_if_interrupted(self, clean_up: Callable[[], T]) -> T:
-        """Call an idempotent function, and call it again if `SystemExit` or the like stops it."""
-        try:
-            return clean_up()
-        except Exception:
-            raise
-        except BaseException as interruption:  # noqa: BLE001  # `run_and_heal` raises it again.
-            if self._pending_exit is None:
-                self._pending_exit = interruption
-            return clean_up()
-
-    def _end_history(self, ending: _Ending, problems: Sequence[str]) -> RunOutcome:
+    def _end_history(self, ending: _Ending) -> RunOutcome:
         """Write the `end` event and close the history. A run's own error outranks a full disk."""
         error = ending.error
-        if error:
-            problems = [_describe_error(error), *problems]
+        problems = [_describe_error(error), *ending.problems] if error else ending.problems
         reason = "; ".join(problems)
 
         try:
@@ -246,7 +241,7 @@ class LifeCycle:
 
 def _as_lab_error(error: BaseException) -> LabError:
     """Turn what ended a run into an error for the user, assuming that the final heal succeeds."""
-    if isinstance(error, NotHealed):
+    if isinstance(error, NotHealed):  # A heal failed during the run, and the final heal repeats it.
         cause = f"{error.cause}; it was healed late"
         aborted = Aborted("heal a fault on time", cause, "run it again")
     elif isinstance(error, LabError):
@@ -264,7 +259,6 @@ def _as_lab_error(error: BaseException) -> LabError:
 
 
 def _describe_error(error: LabError) -> str:
-    """Return what failed and why in one line, for the history."""
     if error.cause:
         return f"{error.failure}: {error.cause}"
     return error.failure

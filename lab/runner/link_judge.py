@@ -7,7 +7,6 @@ operator's actions and to end a run early.
 A child process does the judging, because computing between the probes' threads would distort the
 latencies that they measure. `LinkJudge` is the runner's side, and `main` is the child. The runner
 sends one line of JSON with the arguments of `judge_so_far`, and gets one with a `Judgement`.
-The live page's process cannot do this job, since it may fall a minute behind.
 """
 
 import json
@@ -44,22 +43,16 @@ EXIT_TIMEOUT_S = 2.0
 class Judgement:
     """Holds what the history showed up to some event. Times are seconds on the run clock.
 
-    Args:
-        last_seq: the last event that was judged.
-        until_s: the time of that event.
-        fired: the number and the time of each awaited link that has fired, such as `[(3, 95.2)]`.
-        recovered_at_s: since when the platform has been steady, or None if that was not found.
-        metastable_decided_at_s: until when the run must last to tell whether the platform stays
-            down after the fault is gone (a metastable failure), or None if that is not known yet.
-        is_calm: the platform is steady, no node lacks CPU, and no flood of logs is yet to come.
+    A failure is *metastable* if the platform stays down after the fault is gone. The platform is
+    *calm* if it is steady, no node lacks CPU, and no flood of logs is yet to come.
     """
 
-    last_seq: int
-    until_s: float
-    fired: list[tuple[int, float]]
-    recovered_at_s: float | None
-    metastable_decided_at_s: float | None = None
-    is_calm: bool = False
+    last_seq: int  # the last event that was judged
+    until_s: float  # the time of that event
+    fired: list[tuple[int, float]]  # the awaited links that have fired, such as `[(3, 95.2)]`
+    recovered_at_s: float | None  # since when the platform has been steady, if that was found
+    metastable_decidable_at_s: float | None = None  # how long the run must last, once known
+    is_calm: bool = False  # A run that expects no link may then stop.
 
 
 class LinkJudge:
@@ -72,7 +65,7 @@ class LinkJudge:
         self._awaits_reply = False
         self._next_question_s = 0.0
 
-    def start(self) -> ChildProcess:
+    def ensure_started(self) -> ChildProcess:
         """Start the child unless it is running. Its imports take seconds, so call this early."""
         if self._child is None:
             folder = str(self._folder.absolute())
@@ -89,9 +82,8 @@ class LinkJudge:
         Raises:
             Aborted: the child has failed or ended.
         """
-        child = self.start()
-
-        if not self._awaits_reply and self._clock.now_s() >= self._next_question_s:
+        child = self.ensure_started()
+        if self._is_question_due():
             question = {
                 "awaited": sorted(awaited),
                 "judge_recovery": judge_recovery,
@@ -99,11 +91,16 @@ class LinkJudge:
             }
             child.send(json.dumps(question).encode() + b"\n")
             self._awaits_reply = True
+        return self._read_reply(child) if self._has_reply(child) else None
 
+    def _is_question_due(self) -> bool:
+        return not self._awaits_reply and self._clock.now_s() >= self._next_question_s
+
+    def _has_reply(self, child: ChildProcess) -> bool:
         if not self._awaits_reply:
-            return None
+            return False
         readable, _, _ = select([child.output], [], [], 0)
-        return self._read_reply(child) if readable else None
+        return bool(readable)
 
     def _read_reply(self, child: ChildProcess) -> Judgement:
         line = child.output.readline()
@@ -137,18 +134,22 @@ def judge_so_far(
         return Judgement(last_seq, history.end_s, fired=[], recovered_at_s=None)
 
     # Checking all links costs more CPU. Calm needs them, as does a link derived from the others.
-    needs_all_links = judge_calm or any(LINKS[number].check is None for number in awaited)
-    if needs_all_links:
-        links = check_all_links(history, times)
+    awaits_derived_link = any(LINKS[number].check is None for number in awaited)
+    if judge_calm or awaits_derived_link:
+        results = check_all_links(history, times)
     else:
-        links = [check_link(LINKS[number], history, times) for number in awaited]
+        results = [check_link(LINKS[number], history, times) for number in awaited]
 
-    awaited_links = [link for link in links if link.link in awaited]
-    fired = [(link.link, link.fired_at_s) for link in awaited_links if link.fired_at_s is not None]
-    recovered_at_s = _find_recovery_time_s(history, times) if judge_recovery else None
-    is_calm = judge_calm and calm.is_calm(history, times, links)
-    decided_at_s = metastable.decided_at_s(history, times)
-    return Judgement(last_seq, history.end_s, fired, recovered_at_s, decided_at_s, is_calm)
+    fired_at_s = {result.link: result.fired_at_s for result in results if result.link in awaited}
+    fired = [(number, at_s) for number, at_s in fired_at_s.items() if at_s is not None]
+    return Judgement(
+        last_seq,
+        until_s=history.end_s,
+        fired=fired,
+        recovered_at_s=_find_recovery_time_s(history, times) if judge_recovery else None,
+        is_calm=judge_calm and calm.is_calm(history, times, results),
+        metastable_decidable_at_s=metastable.decided_at_s(history, times),
+    )
 
 
 def _find_recovery_time_s(history: History, times: RunTimes) -> float | None:

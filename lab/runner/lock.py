@@ -19,7 +19,7 @@ from lab.core.errors import Refused
 _HOLDER_BYTES_MAX = 1000
 
 
-class RunLock:
+class LockHolder:
     """Writes into the lock file which process holds it."""
 
     def __init__(self, descriptor: int, clock: Clock) -> None:
@@ -38,8 +38,11 @@ class RunLock:
 
 
 @contextmanager
-def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
-    """Hold the lock file at `path` inside the block. If it is taken, raise `Refused` at once."""
+def run_lock(path: Path, clock: Clock) -> Iterator[LockHolder]:
+    """Hold the lock file at `path` inside the block. If it is taken, raise `Refused` at once.
+
+    This also creates the file's folder, normally in /var/tmp, and makes it read-only for others.
+    """
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _secure_folder(path.parent)
@@ -51,7 +54,7 @@ def run_lock(path: Path, clock: Clock) -> Iterator[RunLock]:
 
     try:
         _lock_or_refuse(descriptor, path)
-        yield RunLock(descriptor, clock)
+        yield LockHolder(descriptor, clock)
     finally:
         os.close(descriptor)
 
@@ -63,7 +66,8 @@ def _secure_folder(folder: Path) -> None:
     created it in /var/tmp. A symbolic link is refused too.
     """
     status = folder.lstat()
-    if status.st_uid != os.geteuid() or not stat.S_ISDIR(status.st_mode):
+    is_own_folder = status.st_uid == os.geteuid() and stat.S_ISDIR(status.st_mode)
+    if not is_own_folder:
         raise Refused(
             f"use the folder {folder}",
             f"it belongs to the user with the id {status.st_uid}",

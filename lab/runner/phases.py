@@ -6,13 +6,15 @@
    The flood is the time after an outage of Kafka in which the log shippers catch up.
 4. heal: undo whatever is still in place.
 
-One thread drives all of this. Whenever it waits, it does so in `Phases._check_and_sleep`, which
-notices a reason to abort, and keeps the faults and the operator's actions going.
+One thread drives all of this. Whenever it waits, it calls `Phases._tick`, which notices a reason to
+abort, and keeps the faults and the operator's actions going.
+
+Times are on the *run clock*, `recorder.now_s()`, unless their name says `monotonic`.
 """
 
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
@@ -27,10 +29,10 @@ from lab.runner.heal import HealFailure
 from lab.runner.injector import FaultInjector
 from lab.runner.quota import QuotaRunner
 from lab.runner.recorded_load import RecordedLoad
-from lab.runner.response import Response
+from lab.runner.response import IncidentResponder
 from lab.runner.sampling import Sampling
 from lab.runner.sidecar_limit import SidecarLimit
-from lab.runner.steady import SETTLE_TIMEOUT_S, SteadyStateCheck
+from lab.runner.steady import SETTLE_TIMEOUT_S, STEADY_PERIODS_MAX, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, next_step, timeline, timeline_end_s
 from lab.runner.world import World
 from lab.sizing.loop import SIZING_S_MAX
@@ -48,35 +50,29 @@ CAPS_POLL_S = 5.0
 
 @dataclass(slots=True)
 class Phases:
-    """Runs one experiment. After `run`, call `heal` and `stop_sampling`, even if it failed.
-
-    Args:
-        response: takes the operator's actions, and may end the recovery phase early.
-        check_for_abort: raises if there is a reason to stop, such as a signal.
-        record_correction: stores the experiment again if it had to be adapted to this machine.
-        logs_since_s: from when on the services' logs are worth saving, on the run clock.
-    """
+    """Runs one experiment. After `run`, call `heal` and `stop_sampling`, even if it failed."""
 
     experiment: Experiment
-    world: World
+    world: World  # the system under test, whose `sizing` may cap the nodes' CPU
     clock: Clock
     progress: Progress
     recorder: Recorder
-    steady_check: SteadyStateCheck
+    steady_check: SteadyStateCheck  # tells whether the platform is healthy before the faults
     injector: FaultInjector
-    response: Response
-    load: RecordedLoad
-    check_for_abort: Callable[[], None]
-    record_correction: Callable[[Experiment], None]
-    quota: QuotaRunner | None = None
-    sidecar_limit: SidecarLimit | None = None
-    logs_since_s: float = 0.0
+    responder: IncidentResponder  # takes the operator's actions, and may end the recovery early
+    load: RecordedLoad  # the users' requests
+    check_for_abort: Callable[[], None]  # raises if there is a reason to stop, such as a signal
+    record_correction: Callable[[Experiment], None]  # stores an experiment that was adapted
+    quota: QuotaRunner | None = None  # a fix under test, which limits the traffic to Kafka
+    sidecar_limit: SidecarLimit | None = None  # a fix that limits the CPU of the logging sidecars
 
-    _phase: str | None = None
-    _sampling: Sampling | None = None
-    _backlog: BacklogWriter | None = None
-    _flood_event: int | None = None
-    _next_caps_check_s: float | None = None  # The checks begin after the steady phase.
+    # The services' logs are worth saving from this time on.
+    logs_since_s: float = field(init=False, default=0.0)
+    _phase: str | None = field(init=False, default=None)
+    _sampling: Sampling | None = field(init=False, default=None)
+    _timeline_origin_s: float = field(init=False, default=0.0)
+    _burst_event: int | None = field(init=False, default=None)
+    _next_caps_check_monotonic_s: float | None = field(init=False, default=None)
 
     def run(self) -> None:
         """Run the preparation, the steady phase, the timeline and the recovery.
@@ -85,27 +81,23 @@ class Phases:
             Aborted: there is no steady state, or a fault is not active.
             NotHealed: a fault was not healed on time.
         """
-        self.response.prepare()
+        self.responder.prepare()
         self._run_prepare_phase()
         self._run_steady_phase()
 
-        self._next_caps_check_s = self.clock.now_s() + CAPS_POLL_S
-        origin_s = self.recorder.now_s()  # The times of the timeline count from here.
-        self.response.begin(origin_s)
-        if plan := self.experiment.time_lapse:  # A short outage gets the logs of a long one.
-            world = self.world
-            load = self.load.generator
-            self._backlog = BacklogWriter(plan, world.cluster, world.sizing, load, self.recorder)
+        self._next_caps_check_monotonic_s = self.clock.now_s() + CAPS_POLL_S
+        self._timeline_origin_s = self.recorder.now_s()
+        self.responder.begin(self._timeline_origin_s)
 
-        self._run_timeline(origin_s)
-        self._run_recovery_phase(until_s=origin_s + timeline_end_s(self.experiment))
+        self._run_timeline()
+        self._run_recovery_phase()
         self._require_caps_and_faults()
         self._end_phase()
 
     def heal(self) -> list[HealFailure]:
         """Heal every fault, undo every action and stop the load. Return what is not healed."""
         self.record_if_possible("phase", sync=True, phase="heal", state="begin")
-        failures = [*self.injector.heal_all(), *self.response.finish()]
+        failures = [*self.injector.heal_all(), *self.responder.finish()]
         self.load.stop()
         self.record_if_possible("phase", sync=True, phase="heal", state="end")
         return failures
@@ -142,8 +134,10 @@ class Phases:
         pods = self.experiment.workload.pods
         with self.progress.step(f"Preparing the platform with {pluralize(pods, 'pod')}"):
             self.world.reset(pods)
-            if self.sidecar_limit and not self.sidecar_limit.lift():
-                self.sidecar_limit = None  # The user has chosen another limit, which stays.
+            if self.sidecar_limit:
+                is_lifted = self.sidecar_limit.lift()
+                if not is_lifted:  # The user has chosen another limit, which stays.
+                    self.sidecar_limit = None
         self.check_for_abort()
 
         probes = list(self.world.probes())
@@ -163,24 +157,7 @@ class Phases:
         run_s_max = self._longest_run_s()
         quota_setup_s = self.quota.setup_s if self.quota else 0
         self.load.start("steady", run_s_max + quota_setup_s, cause=phase_event)
-        steady_since_s = self.recorder.now_s()
-        while not self.world.logs_arrive(waited_s=self.recorder.now_s() - steady_since_s):
-            self._wait_for(POLL_S)
-
-        # Measuring for the quota loads the broker. So it comes before the nodes' CPU is measured
-        # and capped, and the steady period starts again afterwards.
-        if self.quota:
-            with self.progress.step("Measuring the producers, and setting Kafka's quota"):
-                self.quota.set(self._wait_for, run_s_max)
-            steady_since_s = self.recorder.now_s()
-
-        # This too must come first: cgroup v1 refuses a node's cap below a sidecar's raised limit.
-        if self.sidecar_limit:
-            self._limit_sidecars(self.sidecar_limit)
-            steady_since_s = self.recorder.now_s()
-
-        if self.world.sizing:
-            self._size_nodes(self.world.sizing)
+        steady_since_s = self._apply_limits(run_s_max)
 
         self._wait_until(steady_since_s + self.experiment.steady_s)
         self._await_steady_state()
@@ -188,10 +165,33 @@ class Phases:
             self.world.sizing.verify()
         self._end_phase(settings=self.world.facts().get("settings"))
 
+    def _apply_limits(self, run_s_max: float) -> float:
+        """Once logs arrive, set the quota and the CPU limits. Return when the steady period began.
+
+        The nodes' caps come last, because measuring for the quota loads the broker, and because
+        cgroup v1 refuses a node's cap below a sidecar's raised limit.
+        """
+        load_started_s = self.recorder.now_s()
+        while not self.world.logs_arrive(waited_s=self.recorder.now_s() - load_started_s):
+            self._wait_for(POLL_S)
+
+        if self.quota:
+            with self.progress.step("Measuring the producers, and setting Kafka's quota"):
+                self.quota.set(self._wait_for, run_s_max)
+        if self.sidecar_limit:
+            self._limit_sidecars(self.sidecar_limit)
+
+        # Both fixes restart the steady period. The sizing does not, as it measures that period.
+        has_fix = self.quota or self.sidecar_limit
+        steady_since_s = self.recorder.now_s() if has_fix else load_started_s
+        if self.world.sizing:
+            self._size_nodes(self.world.sizing)
+        return steady_since_s
+
     def _longest_run_s(self) -> float:
         """Return an upper bound for the rest of the run, without the set-up of Kafka's quota."""
-        steady_s_max = 3 * self.experiment.steady_s + SIZING_S_MAX + SETTLE_TIMEOUT_S
-        run_s_max = steady_s_max + timeline_end_s(self.experiment)
+        steady_s_max = STEADY_PERIODS_MAX * self.experiment.steady_s + SIZING_S_MAX
+        run_s_max = steady_s_max + SETTLE_TIMEOUT_S + timeline_end_s(self.experiment)
         if self.sidecar_limit:
             run_s_max += self.sidecar_limit.setup_s
         return run_s_max
@@ -213,7 +213,7 @@ class Phases:
 
         if corrected != self.experiment:
             self.experiment = corrected
-            self.response.experiment = corrected
+            self.responder.experiment = corrected
             self.record_correction(corrected)
 
     def _await_steady_state(self) -> None:
@@ -222,64 +222,81 @@ class Phases:
         while self.steady_check.violations(now_s):
             if now_s >= deadline_s:
                 raise self.steady_check.failure(now_s)
-            self._check_and_sleep(POLL_S)
+            self._tick(POLL_S)
             now_s = self.recorder.now_s()
 
     # From the first fault on
 
-    def _run_timeline(self, origin_s: float) -> None:
+    def _run_timeline(self) -> None:
+        backlog_writer = self._create_backlog_writer()
         remaining_steps = timeline(self.experiment)
         while remaining_steps:
-            step = next_step(remaining_steps, self.injector.is_changing)
+            step = next_step(remaining_steps, self.injector.has_pending_change)
             if step is None:  # The next step waits for an injection or a heal to end.
-                self._check_and_sleep(POLL_S)
+                self._tick(POLL_S)
                 continue
 
-            due_in_s = origin_s + step.at_s - self.recorder.now_s()
+            due_in_s = self._timeline_origin_s + step.at_s - self.recorder.now_s()
             if due_in_s > 0:
-                self._check_and_sleep(min(due_in_s, POLL_S))
+                self._tick(min(due_in_s, POLL_S))
                 continue
 
             self.check_for_abort()
             remaining_steps.remove(step)
-            self._take_step(step, origin_s)
+            self._take_step(step, backlog_writer)
 
-    def _take_step(self, step: TimelineStep, origin_s: float) -> None:
-        if step.action == "begin-phase":
-            self._end_phase()
-            self._begin_phase(step.name)
-        elif step.action == "backlog" and self._backlog:
-            self._backlog.advance(step.name, origin_s)
-        elif step.action == "flood":
-            self._flood_event = self.recorder.record("step", step=step.name, state="begin")
-            self.load.start("flood", self.experiment.flood_s, cause=self._flood_event)
-        elif step.action == "steady-load":
-            remaining_s = timeline_end_s(self.experiment) - step.at_s
-            self.load.start("steady", remaining_s, cause=self._flood_event)
-            self.recorder.record("step", cause=self._flood_event, step=step.name, state="end")
-        else:
-            self._begin_fault_step(step, origin_s)
+    def _create_backlog_writer(self) -> BacklogWriter | None:
+        """Return a writer if a short outage is to get the logs of a long one (a *time-lapse*)."""
+        plan = self.experiment.time_lapse
+        if not plan:
+            return None
 
-    def _begin_fault_step(self, step: TimelineStep, origin_s: float) -> None:
+        world = self.world
+        load = self.load.generator
+        origin_s = self._timeline_origin_s
+        return BacklogWriter(plan, world.cluster, world.sizing, load, self.recorder, origin_s)
+
+    def _take_step(self, step: TimelineStep, backlog_writer: BacklogWriter | None) -> None:
+        match step.kind:
+            case "begin-phase":
+                self._end_phase()
+                self._begin_phase(step.name)
+            case "inject" | "heal":
+                self._begin_fault_step(step)
+            case "start-burst":
+                self._burst_event = self.recorder.record("step", step=step.name, state="begin")
+                self.load.start("flood", self.experiment.flood_s, cause=self._burst_event)
+            case "end-burst":
+                remaining_s = timeline_end_s(self.experiment) - step.at_s
+                self.load.start("steady", remaining_s, cause=self._burst_event)
+                self.recorder.record("step", cause=self._burst_event, step=step.name, state="end")
+            case "count-lines-before" | "start-backlog" | "stop-backlog" | "count-lines-after":
+                assert backlog_writer is not None  # Only a time-lapse has these steps.
+                backlog_writer.take_step(step.kind)
+
+    def _begin_fault_step(self, step: TimelineStep) -> None:
         """Start an injection or a heal in the background, which records the step's end itself."""
-        number = step.fault
-        assert number is not None
+        index = step.action_index
+        assert index is not None
         event = self.recorder.record("step", step=step.name, state="begin")
         record_end = partial(self.recorder.record, "step", cause=event, step=step.name, state="end")
 
-        if step.action == "heal":
-            self.injector.begin_heal(number, event, record_end)
-            return
+        if step.kind == "heal":
+            self.injector.begin_heal(index, event, record_end)
+        else:
+            fault = self.experiment.actions[index].with_seed(self.experiment.seed + index)
+            heal_by_monotonic_s = self._timeline_to_monotonic_s(fault.heal_at_s)
+            self.injector.begin_inject(index, fault, heal_by_monotonic_s, event, record_end)
 
-        fault = self.experiment.actions[number].with_seed(self.experiment.seed + number)
-        # The watchdog is another process, so it needs the system's clock and not the run's.
-        run_start_s = self.clock.now_s() - self.recorder.now_s()
-        heal_by_s = run_start_s + origin_s + fault.heal_at_s
-        self.injector.begin_inject(number, fault, heal_by_s, event, record_end)
+    def _timeline_to_monotonic_s(self, at_s: float) -> float:
+        """Convert a time of the timeline to the system's clock, which other processes share."""
+        run_start_monotonic_s = self.clock.now_s() - self.recorder.now_s()
+        return run_start_monotonic_s + self._timeline_origin_s + at_s
 
-    def _run_recovery_phase(self, until_s: float) -> None:
-        while self.recorder.now_s() < until_s and not self.response.is_over:
-            self._check_and_sleep(min(POLL_S, until_s - self.recorder.now_s()))
+    def _run_recovery_phase(self) -> None:
+        until_s = self._timeline_origin_s + timeline_end_s(self.experiment)
+        while self.recorder.now_s() < until_s and not self.responder.is_over:
+            self._tick(min(POLL_S, until_s - self.recorder.now_s()))
 
     # Waiting
 
@@ -288,34 +305,38 @@ class Phases:
 
     def _wait_until(self, at_s: float) -> None:
         while (remaining_s := at_s - self.recorder.now_s()) > 0:
-            self._check_and_sleep(min(remaining_s, POLL_S))
+            self._tick(min(remaining_s, POLL_S))
         self.check_for_abort()
 
-    def _check_and_sleep(self, seconds: float) -> None:
+    def _tick(self, duration_s: float) -> None:
         """Raise if the run must stop, do the work that is due, and sleep for the time left."""
         self.check_for_abort()
-        load_problem = self.load.generator.problem()
-        if load_problem:
+        if load_problem := self.load.generator.problem():
             advice = "read locust.log in the run's folder, then run again"
             raise Aborted("keep the load running", load_problem, advice)
 
-        started_s = self.clock.now_s()
-        was_waiting = self.injector.is_waiting
-        self.injector.advance()
-        self.response.advance(in_recovery_phase=self._phase == "recovery")
-        if self._next_caps_check_s is not None and started_s >= self._next_caps_check_s:
-            self._require_caps_and_faults()
+        started_monotonic_s = self.clock.now_s()
+        was_polling_fast = self.injector.needs_fast_polling
+        self._do_due_work(started_monotonic_s)
 
-        # The sleep is also short if a change has just ended, so that a step which waited for that
-        # change follows at once.
-        if was_waiting or self.injector.is_waiting:
-            seconds = min(seconds, EFFECT_POLL_S)
-        elapsed_s = self.clock.now_s() - started_s
-        self.clock.sleep(seconds - elapsed_s)
+        # The tick is also short if an injection or heal has just ended, so that a step which
+        # waited for it follows at once.
+        if was_polling_fast or self.injector.needs_fast_polling:
+            duration_s = min(duration_s, EFFECT_POLL_S)
+        elapsed_s = self.clock.now_s() - started_monotonic_s
+        self.clock.sleep(max(duration_s - elapsed_s, 0.0))
+
+    def _do_due_work(self, now_monotonic_s: float) -> None:
+        self.injector.advance()
+        self.responder.advance(in_recovery_phase=self._phase == "recovery")
+
+        next_check_s = self._next_caps_check_monotonic_s  # This is None until the timeline begins.
+        if next_check_s is not None and now_monotonic_s >= next_check_s:
+            self._require_caps_and_faults()
 
     def _require_caps_and_faults(self) -> None:
         """Abort the run if another process has removed its caps or healed its faults."""
         if self.world.sizing:
             self.world.sizing.require_caps()
-        self.injector.require_open_faults()
-        self._next_caps_check_s = self.clock.now_s() + CAPS_POLL_S
+        self.injector.abort_if_healed_elsewhere()
+        self._next_caps_check_monotonic_s = self.clock.now_s() + CAPS_POLL_S

@@ -24,7 +24,8 @@ from lab.runner.life_cycle import LifeCycle
 from lab.runner.watchdog_client import Watchdog
 
 MEASURE_S_MIN = 30.0
-"""The producers are measured for `steady_s`, but at least for three flushes of Filebeat."""
+"""The producers are measured for as long as the experiment's steady phase, but at least this long,
+in which Filebeat flushes three times."""
 
 MEASURE_S_MAX = 120.0
 """A measurement of this length makes the broker write a log of a few MB at most."""
@@ -32,20 +33,15 @@ MEASURE_S_MAX = 120.0
 READ_BACK_TIMEOUT_S = 10.0
 """An idle broker applies a quota within half a second."""
 
-COUNT_MARGIN_S = 600.0
-"""The watchdog leaves the quota this much longer, for the healing and the count of log lines."""
+CLEAN_UP_MARGIN_S = 600.0
+"""After the run's latest end, the quota may stay this long while the run heals and cleans up."""
 
 SAMPLE_INTERVAL_S = 2.0
-"""Each sample opens a connection. This still gives five samples in one of Kafka's quota windows."""
+"""Each sample opens a connection. At this interval, one of Kafka's quota windows gets five."""
 
 
 class QuotaRunner:
-    """Sets, samples and removes the quota of one run.
-
-    Attributes:
-        probe: samples how long the broker throttles the producers, once the quota is set.
-        setup_s: roughly how long `set` takes.
-    """
+    """Sets and removes the quota of one run. `probe` samples how long the broker throttles."""
 
     def __init__(
         self, experiment: Experiment, cluster: Cluster, life_cycle: LifeCycle, watchdog: Watchdog
@@ -56,11 +52,12 @@ class QuotaRunner:
         self._watchdog = watchdog
         self._broker_quota = cluster.broker_quota()
         self._entry: LedgerEntry | None = None  # This is set while the quota is in the ledger.
-        # `set` assigns this last, and the probe's thread samples only from then on.
-        self._client_ids: Iterator[str] | None = None
         self._measure_s = min(max(experiment.steady_s, MEASURE_S_MIN), MEASURE_S_MAX)
 
-        self.setup_s = WARM_UP_S_MAX + self._measure_s
+        # The probe's thread takes the producers' ids in turn, as soon as `set` has provided them.
+        self._clients_to_sample: Iterator[str] | None = None
+
+        self.setup_s = WARM_UP_S_MAX + self._measure_s  # This is roughly how long `set` takes.
         self.probe = polling_probe(
             "quota",
             self._sample_throttle_time,
@@ -81,9 +78,7 @@ class QuotaRunner:
                 not have the quota afterwards.
             Unavailable: the broker or its log cannot be reached.
         """
-        # The quota stays during the final count, which waits up to twice this time for late lines.
-        late_lines_s_max = 2 * self._experiment.workload.late_lines_s
-        self._open_in_ledger(self.setup_s + run_s_max + late_lines_s_max + COUNT_MARGIN_S)
+        self._open_in_ledger(heal_after_s=self._longest_lifetime_s(run_s_max))
 
         producers = self._measure_producers(wait)
         bytes_per_s = max(1, round(self._experiment.kafka.quota_multiple * producers.bytes_per_s))
@@ -98,14 +93,19 @@ class QuotaRunner:
             normal_bytes_per_s=round(producers.bytes_per_s, 1),
             client_ids=list(producers.client_ids),
         )
-        self._client_ids = cycle(producers.client_ids)
+        self._clients_to_sample = cycle(producers.client_ids)
 
-    def _open_in_ledger(self, remove_after_s: float) -> None:
+    def _longest_lifetime_s(self, run_s_max: float) -> float:
+        # After the run, the count of delivered log lines waits up to twice `late_lines_s`.
+        count_s_max = 2 * self._experiment.workload.late_lines_s
+        return self.setup_s + run_s_max + count_s_max + CLEAN_UP_MARGIN_S
+
+    def _open_in_ledger(self, heal_after_s: float) -> None:
         self._watchdog.ensure_ready()
 
         ledger = self._life_cycle.ledger
         entry_id = f"{self._life_cycle.folder.name}/quota"
-        heal_by_s = self._cluster.clock.now_s() + remove_after_s
+        heal_by_s = self._cluster.clock.now_s() + heal_after_s
         # The entry is kept before it is written, so that `remove` also knows it after a Ctrl-C.
         self._entry = LedgerEntry(entry_id, heal.BROKER_QUOTA, record={}, heal_by_s=heal_by_s)
         try:
@@ -153,13 +153,12 @@ class QuotaRunner:
         if self._entry is None:
             return
 
+        # Neither a silent broker nor a full disk may stop the removal, so the events are optional.
         recorder = self._life_cycle.recorder
         with suppress(LabError):
             recorder.record("quota", change="checked", bytes_per_s=self._broker_quota.read())
 
-        failure = heal.heal_entry(self._entry, self._cluster)
-        if failure is None:
-            failure = heal.close_ledger_entry(self._life_cycle.ledger, self._entry)
+        failure = heal.heal_and_close_entry(self._entry, self._life_cycle.ledger, self._cluster)
         self._watchdog.ledger_changed()
         if failure:
             raise heal.not_healed_error([failure])
@@ -170,7 +169,7 @@ class QuotaRunner:
 
     def _sample_throttle_time(self) -> list[Reading]:
         """Return how long the broker throttles a producer. Each sample asks about the next one."""
-        client_ids = self._client_ids
+        client_ids = self._clients_to_sample
         if client_ids is None:
             return []
 

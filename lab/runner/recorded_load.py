@@ -7,10 +7,12 @@ from lab.core.errors import LabError
 from lab.core.protocols import LoadGenerator
 from lab.history.recorder import Recorder
 
+_REASON_CHARACTERS_MAX = 300
+
 
 class _RunningProfile(NamedTuple):
     name: str
-    start_event: int
+    start_event_id: int
 
 
 class RecordedLoad:
@@ -22,8 +24,8 @@ class RecordedLoad:
         self._running: _RunningProfile | None = None
 
     def start(self, profile: str, duration_s: float, cause: int | None) -> None:
-        """Replace the running profile. `cause` is the event that has led to the change."""
-        self._record_stop(cause)
+        """Replace the running profile. `cause` is the id of the event that has led to this."""
+        self._record_stop(cause)  # The generator stops the old profile when it starts the new one.
         self.generator.start(profile, duration_s)
         event = self._recorder.record("locust", cause=cause, change="start", profile=profile)
         self._running = _RunningProfile(profile, event)
@@ -32,19 +34,23 @@ class RecordedLoad:
         """Stop the load. A failure is only recorded, because the run must go on to clean up."""
         try:
             self.generator.stop()
-        except Exception as error:  # noqa: BLE001  # Locust also ends when the lab exits.
-            reason = f"{type(error).__name__}: {error}"
-            with suppress(LabError):
-                self._recorder.record("locust", change="stop", profile="", reason=reason[:300])
+        except Exception as error:  # noqa: BLE001  # At worst, Locust runs on until the lab exits.
+            self._record_failed_stop(error)
         else:
             self._record_stop(cause=None)
 
+    def _record_failed_stop(self, error: Exception) -> None:
+        reason = f"{type(error).__name__}: {error}"[:_REASON_CHARACTERS_MAX]
+        with suppress(LabError):
+            self._recorder.record("locust", change="stop", profile="", reason=reason)
+
     def _record_stop(self, cause: int | None) -> None:
+        """Record the end of the running profile. A full disk must not stop a run's clean-up."""
         if self._running is None:
             return
 
         if cause is None:
-            cause = self._running.start_event
+            cause = self._running.start_event_id
         with suppress(LabError):
             self._recorder.record("locust", cause=cause, change="stop", profile=self._running.name)
         self._running = None

@@ -4,8 +4,10 @@ The operator's actions come from the experiment's *runbook*, or from the user if
 open with `--hold`. A step of the runbook may wait until the samples show a certain *link*, a
 numbered step of the cascading failure.
 
-A run ends before its time if the user ends it, if the platform has recovered, or if the experiment
-has `stop_early` and its result is clear.
+To *release* an action is to begin its undo, which can take several steps.
+
+A run ends before its time in three cases: the user ends it, the platform has recovered
+(`recovery_ends_early`), or the experiment's result is clear even without a recovery (`stop_early`).
 """
 
 from dataclasses import dataclass
@@ -26,7 +28,7 @@ from lab.runner.runbook_progress import RunbookProgress
 from lab.runner.timeline import timeline_end_s
 
 START_ATTEMPTS_MAX = 3
-"""A step is given up after this many attempts. Each may wait several seconds for the cluster."""
+"""A step is given up after this many failed starts in a row, of any step. Each may take seconds."""
 
 UNDO_GRACE_S = 120.0
 """The watchdog process undoes an action this long after the planned end of the run. The runner
@@ -34,7 +36,7 @@ itself may need 30 s to undo each of several actions."""
 
 
 @dataclass(slots=True)
-class Response:
+class IncidentResponder:
     """Responds during one run, and sets `is_over` when the recovery phase may end.
 
     Call `prepare` and `begin`, then `advance` twice a second, and `finish` in any case.
@@ -50,7 +52,7 @@ class Response:
 
     _runbook: RunbookProgress | None = None  # This is set from `begin` until `finish`.
     _early_stop: EarlyStop | None = None
-    _undo_by_s: float = 0.0
+    _undo_deadline_s: float = 0.0  # on the monotonic clock
     _failed_starts_in_a_row: int = 0
     _was_recovered: bool = False
 
@@ -58,12 +60,12 @@ class Response:
         """Start the judge's process, if a trigger or the end of the run depends on it."""
         has_link_triggers = any(step.after_link is not None for step in self.experiment.runbook)
         if self._watches_recovery or self.experiment.stop_early or has_link_triggers:
-            self.judge.start()
+            self.judge.ensure_started()
 
     def begin(self, origin_s: float) -> None:
         """Allow actions from now on. `origin_s` is the end of the steady phase on the run clock."""
         self._runbook = RunbookProgress(self.experiment.runbook, origin_s)
-        self._undo_by_s = self.clock.now_s() + timeline_end_s(self.experiment) + UNDO_GRACE_S
+        self._undo_deadline_s = self.clock.now_s() + timeline_end_s(self.experiment) + UNDO_GRACE_S
         if self.experiment.stop_early:
             self._early_stop = EarlyStop(self.experiment, self.recorder, self.judge, self._runbook)
         if self.experiment.hold:
@@ -80,8 +82,8 @@ class Response:
         if runbook is None:
             return
 
-        if self._early_stop and in_recovery_phase and not self.is_over:
-            self.is_over = self._early_stop.poll()
+        if in_recovery_phase:
+            self._end_if_result_is_clear()
 
         judge_recovery = in_recovery_phase and self._watches_recovery
         judgement = self._poll_judge(runbook, judge_recovery=judge_recovery)
@@ -91,11 +93,12 @@ class Response:
             self.control.answer(self._execute)
         self.actions.advance()
 
-        if judgement and judge_recovery:
-            if self.experiment.hold:
-                self._record_recovery_change(judgement)
-            else:
-                self._end_if_recovered(judgement, runbook)
+        if judgement is None or not judge_recovery:
+            return
+        if self.experiment.hold:
+            self._record_recovery_change(judgement)
+        else:
+            self._end_if_recovered(judgement, runbook)
 
     def finish(self) -> list[HealFailure]:
         """Undo all actions and take no more commands. Return the actions that are not undone."""
@@ -116,36 +119,39 @@ class Response:
 
         judgement = self.judge.poll(runbook.awaited_links, judge_recovery=judge_recovery)
         if judgement:
-            runbook.fired_at_s.update(judgement.fired)
+            runbook.note_fired_links(judgement.fired)
         return judgement
 
     # Following the runbook
 
     def _start_due_steps(self, runbook: RunbookProgress) -> None:
         for index in runbook.pending:
-            step = runbook.steps[index]
             due_s = runbook.due_at_s(index)
-            if due_s is None or due_s > self.recorder.now_s():
-                continue
-            if step.action in self.actions.in_place:  # It must be undone before it starts again.
+            is_due = due_s is not None and due_s <= self.recorder.now_s()
+            # An action must be undone before it starts again.
+            if not is_due or runbook.steps[index].action in self.actions.in_place:
                 continue
 
-            try:
-                runbook.started[index] = self.actions.start(step, index, self._undo_by_s)
-            except Aborted:
-                raise
-            except (LabError, ValueError) as error:
+            if error := self._try_start(runbook, index):
                 self._failed_starts_in_a_row += 1
                 if self._failed_starts_in_a_row < START_ATTEMPTS_MAX:
                     return  # The next `advance` tries again.
-                self._give_up_step(runbook, index, error)
+                self.actions.record_failure(runbook.steps[index], index, error)
+                runbook.failed_at_s[index] = self.recorder.now_s()
             self._failed_starts_in_a_row = 0
 
-    def _give_up_step(self, runbook: RunbookProgress, index: int, error: Exception) -> None:
-        if not isinstance(error, LabError):
-            error = LabError("read a reply", str(error))
-        self.actions.record_failure(runbook.steps[index], index, error)
-        runbook.failed_at_s[index] = self.recorder.now_s()
+    def _try_start(self, runbook: RunbookProgress, index: int) -> LabError | None:
+        """Start a step. Return its error if another attempt may succeed."""
+        step = runbook.steps[index]
+        try:
+            runbook.started[index] = self.actions.start(step, index, self._undo_deadline_s)
+        except Aborted:
+            raise
+        except LabError as error:
+            return error
+        except ValueError as error:  # The output of a command on a node could not be parsed.
+            return LabError("read a reply", str(error))
+        return None
 
     # Carrying out the user's commands
 
@@ -176,16 +182,23 @@ class Response:
 
     def _start_by_hand(self, command: OperatorCommand) -> str:
         action = parse_manual_action(command.action, command.settings)
+        name = action.action
         if not is_possible(action, self.experiment):
             cause = f"this experiment has no {action.needs}"
-            raise Refused(f"start {action.action}", cause, "choose another action: lab act")
+            raise Refused(f"start {name}", cause, "choose another action: lab act")
 
-        problem = self.actions.start(action, None, self._undo_by_s).problem
-        if problem:
-            return f"{action.action} has met a problem, and the lab keeps trying: {problem}"
-        return f"{action.action} has started."
+        started = self.actions.start(
+            action, runbook_index=None, undo_by_monotonic_s=self._undo_deadline_s
+        )
+        if started.problem:
+            return f"{name} has met a problem, and the lab keeps trying: {started.problem}"
+        return f"{name} has started."
 
-    # Watching the recovery
+    # Deciding when the run ends
+
+    def _end_if_result_is_clear(self) -> None:
+        if self._early_stop and not self.is_over:
+            self.is_over = self._early_stop.poll()
 
     def _record_recovery_change(self, judgement: Judgement) -> None:
         """Record when a held run recovers or relapses. Its user decides when it ends."""

@@ -17,6 +17,7 @@ from lab.core.errors import Aborted
 from lab.core.files import write_atomically
 from lab.core.paths import STATE
 from lab.core.progress import Progress
+from lab.core.protocols import LoadGenerator
 from lab.experiments.experiment import Experiment
 from lab.faults.operator_action import BlockingQueries, Targets
 from lab.history.history import Observer
@@ -28,7 +29,7 @@ from lab.runner.link_judge import LinkJudge
 from lab.runner.phases import Phases
 from lab.runner.quota import QuotaRunner
 from lab.runner.recorded_load import RecordedLoad
-from lab.runner.response import Response
+from lab.runner.response import IncidentResponder
 from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import WINDOW_S, SteadyStateCheck
 from lab.runner.watchdog_client import Watchdog
@@ -39,46 +40,32 @@ from lab.runner.wrap_up import wrap_up
 class RunView(Protocol):
     """Shows the run on a terminal. `lab.live.view.LiveView` implements this protocol."""
 
-    def opened(self, folder: Path) -> None:
+    def follow_run(self, folder: Path) -> None:
         """Start showing the run, whose folder now contains a history."""
 
 
 @dataclass(frozen=True, slots=True)
 class ExperimentRequest:
-    """Describes what to run, and where to store the results.
+    """Describes what to run, and where to store the results."""
 
-    Args:
-        experiment: the validated experiment, with every default filled in.
-        command: the command line, for the history.
-        git: the commit, and whether the checkout has changes.
-        out: the run's folder, or None for `runs/UTC-name`.
-        state: the folder of the lab's lock file and its list of open faults.
-    """
-
-    experiment: Experiment
-    command: str = ""
-    git: Mapping[str, Any] | None = None
-    out: Path | None = None
-    state: Path = STATE
+    experiment: Experiment  # validated, with every default filled in
+    command: str = ""  # the command line, for the history
+    git: Mapping[str, Any] | None = None  # the commit, and whether the checkout has changes
+    out: Path | None = None  # the run's folder, or None for `runs/UTC-name`
+    state: Path = STATE  # the folder of the lab's lock file and its list of open faults
 
 
 @dataclass(frozen=True, slots=True)
 class RunContext:
-    """Holds what a back end supplies for a run.
-
-    Args:
-        watchdog: controls the process that heals the faults if this one dies.
-        observers: get each event as it is written.
-        sidecar_limit: is given if the sidecars' CPU limit must follow their measured use.
-    """
+    """Holds what a back end supplies for a run."""
 
     world: World
     clock: Clock
     progress: Progress
-    watchdog: Watchdog
-    observers: Sequence[Observer] = ()
+    watchdog: Watchdog  # controls the process that heals the faults if this one dies
+    observers: Sequence[Observer] = ()  # get each event as it is written
     view: RunView | None = None
-    sidecar_limit: SidecarLimit | None = None
+    sidecar_limit: SidecarLimit | None = None  # if the sidecars' CPU limit follows their use
 
 
 def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcome:
@@ -94,20 +81,22 @@ def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcom
     )
 
     with life_cycle.claim_lab("run", request.experiment.name, request.out):
-        experiment = world.prepare_machine() or request.experiment
-        request = replace(request, experiment=experiment)
-        for action in experiment.actions:
+        # The machine may need other settings than were asked for, such as fewer log shippers.
+        if adapted_experiment := world.prepare_machine():
+            request = replace(request, experiment=adapted_experiment)
+        for action in request.experiment.actions:
             action.require_support(world.cluster)
         facts = world.facts()
 
         # The folder is created only now, so that a refused run leaves none.
         make_folder(life_cycle.folder)
-        ControlServer(request.state).reset(is_held=experiment.hold)
+        control = ControlServer(request.state)  # With `--hold`, this receives the user's commands.
+        control.reset(is_held=request.experiment.hold)
         life_cycle.lock.record_run_folder(life_cycle.folder)
 
-        phases = _build_phases(request, context, life_cycle)
+        phases = _open_history_and_build_phases(request.experiment, context, life_cycle, control)
         if context.view is not None:
-            context.view.opened(life_cycle.folder)
+            context.view.follow_run(life_cycle.folder)
 
         def run() -> None:
             _record_start(request, context.clock, life_cycle, facts)
@@ -117,30 +106,22 @@ def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcom
         return life_cycle.run_and_heal(run, phases.heal, partial(wrap_up, phases, life_cycle))
 
 
-def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: LifeCycle) -> Phases:
-    """Open the history, and build the parts of the run that record into it."""
-    experiment = request.experiment
-    workload = experiment.workload
+def _open_history_and_build_phases(
+    experiment: Experiment, context: RunContext, life_cycle: LifeCycle, control: ControlServer
+) -> Phases:
     world = context.world
-    folder = life_cycle.folder
-
-    window_s = min(WINDOW_S, experiment.steady_s / 2)
     steady_check = SteadyStateCheck(
-        workload.pods, window_s, consul=workload.consul_and_vault, queries=workload.watches
+        expected_pods=experiment.workload.pods,
+        window_s=min(WINDOW_S, experiment.steady_s / 2),  # This fits into a short phase too.
+        has_consul=experiment.workload.consul_and_vault,
+        expected_queries=experiment.workload.watches,  # Each watch is one blocking query.
     )
 
     # The history and the load generator must start their clocks at the same time.
     injector = life_cycle.open_history((steady_check.observe, *context.observers))
     recorder = life_cycle.recorder
-    load = world.load_generator(folder)
-
-    # An operator's action can shed the queries to Consul only if the load generator allows that.
-    queries = load if isinstance(load, BlockingQueries) else None
-    targets = Targets(world.cluster, queries, workload.watches)
-    actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
-    judge = LinkJudge(folder, context.clock)
-    control = ControlServer(request.state)
-    response = Response(experiment, context.clock, recorder, actions, judge, control)
+    load = world.load_generator(life_cycle.folder)
+    responder = _build_responder(experiment, context, life_cycle, control, load)
 
     quota = None
     if experiment.kafka.quota:
@@ -154,13 +135,33 @@ def _build_phases(request: ExperimentRequest, context: RunContext, life_cycle: L
         recorder=recorder,
         steady_check=steady_check,
         injector=injector,
-        response=response,
+        responder=responder,
         load=RecordedLoad(load, recorder),
         check_for_abort=life_cycle.check_for_abort,
         record_correction=partial(_record_correction, life_cycle, world),
         quota=quota,
         sidecar_limit=context.sidecar_limit,
     )
+
+
+def _build_responder(
+    experiment: Experiment,
+    context: RunContext,
+    life_cycle: LifeCycle,
+    control: ControlServer,
+    load: LoadGenerator,
+) -> IncidentResponder:
+    """Build the part that plays the operator, who takes actions such as shedding load."""
+    folder = life_cycle.folder
+    recorder = life_cycle.recorder
+
+    # An action can shed the queries to Consul only if the load generator allows that.
+    query_source = load if isinstance(load, BlockingQueries) else None
+    targets = Targets(context.world.cluster, query_source, experiment.workload.watches)
+    actions = ActionRunner(folder.name, targets, life_cycle.ledger, recorder, context.watchdog)
+
+    link_judge = LinkJudge(folder, context.clock)
+    return IncidentResponder(experiment, context.clock, recorder, actions, link_judge, control)
 
 
 def _record_start(

@@ -11,7 +11,7 @@ For example, a step with `after_link: 3` and `wait_s: 30` is due at 125 s if lin
 first seen, at 95 s.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from lab.faults.operator_action import OperatorAction
@@ -20,19 +20,13 @@ from lab.runner.actions import StartedAction
 
 @dataclass(slots=True)
 class RunbookProgress:
-    """Tracks the steps of a runbook by their index. Times are seconds on the run clock.
-
-    Args:
-        origin_s: the end of the steady phase.
-        fired_at_s: when each link has fired, by the link's number.
-        failed_at_s: when each step that could not start was given up.
-    """
+    """Tracks the steps of a runbook by their index. Times are seconds on the run clock."""
 
     steps: Sequence[OperatorAction]
-    origin_s: float
-    fired_at_s: dict[int, float] = field(default_factory=dict)
+    origin_s: float  # the end of the steady phase
+    fired_at_s: dict[int, float] = field(default_factory=dict)  # by the link's number
     started: dict[int, StartedAction] = field(default_factory=dict)
-    failed_at_s: dict[int, float] = field(default_factory=dict)
+    failed_at_s: dict[int, float] = field(default_factory=dict)  # when a step was given up
 
     @property
     def pending(self) -> list[int]:
@@ -51,6 +45,9 @@ class RunbookProgress:
         """Return when a step last started or ended, or 0 if none has started."""
         times_s = [step.ended_at_s or step.started_at_s for step in self.started.values()]
         return max(times_s, default=0.0)
+
+    def note_fired_links(self, numbers_and_times_s: Iterable[tuple[int, float]]) -> None:
+        self.fired_at_s.update(numbers_and_times_s)
 
     def due_at_s(self, index: int) -> float | None:
         """Return when a step is due, or None while its trigger has not happened."""

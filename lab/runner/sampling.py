@@ -42,9 +42,7 @@ class _Worker:
 class Sampling:
     """Runs the threads of all probes and watches, from `start` until `stop`.
 
-    Attributes:
-        samples: counts the samples that were due.
-        samples_late: counts those that were late or skipped.
+    `samples` counts the samples that were due, and `samples_late` those that were late or skipped.
     """
 
     def __init__(
@@ -116,9 +114,7 @@ class Sampling:
             except Aborted:  # The history cannot be written, which the runner's thread reports.
                 return
 
-            # If the sample of tick 3 lasts until after tick 6, then 4 and 5 are skipped.
-            last_passed_tick = math.floor((self._clock.now_s() - first_tick_s) / probe.interval_s)
-            next_tick = max(tick + 1, last_passed_tick)
+            next_tick = _next_tick(tick, self._clock.now_s() - first_tick_s, probe.interval_s)
             self._count_sample(is_late=is_late, skipped=next_tick - tick - 1)
             tick = next_tick
 
@@ -133,6 +129,12 @@ class Sampling:
         """Sleep until `due_s`, but wake up early if the sampling is stopped."""
         while not self._stop.is_set() and (remaining_s := due_s - self._clock.now_s()) > 0:
             self._clock.sleep(min(remaining_s, STOP_CHECK_INTERVAL_S))
+
+
+def _next_tick(tick: int, elapsed_s: float, interval_s: float) -> int:
+    """Return the tick to sample next. If tick 3 lasts until after tick 6, 4 and 5 are skipped."""
+    last_passed_tick = math.floor(elapsed_s / interval_s)
+    return max(tick + 1, last_passed_tick)
 
 
 class ProbeSampler:
@@ -153,18 +155,8 @@ class ProbeSampler:
         took_ms = round((self._recorder.now_s() - at_s) * 1000, 1)
 
         for reading in readings:
-            value, reason = _value_and_reason(reading)
-            fields: dict[str, Any] = {
-                "series": reading.series,
-                "target": reading.target,
-                "value": value,
-            }
-            if reading.step:
-                fields["step"] = reading.step
-            fields |= _background_times(reading, at_s, at_monotonic_s)
-            fields |= {"probe": self.probe.name, "took_ms": took_ms}
-            if reason is not None:
-                fields |= reason_fields(reason, reading.code)
+            span = _background_times(reading, at_s, at_monotonic_s)
+            fields = _event_fields(reading, {**span, "probe": self.probe.name, "took_ms": took_ms})
             if late:
                 fields["late"] = True
             self._recorder.record("sample", at_s=at_s, **fields)
@@ -182,6 +174,18 @@ class ProbeSampler:
         if readings:
             self._known_series = [(reading.series, reading.target) for reading in readings]
         return readings
+
+
+def _event_fields(reading: Reading, timing: dict[str, Any]) -> dict[str, Any]:
+    """Return the fields of a reading's `sample` event, in the order that the history has."""
+    value, reason = _value_and_reason(reading)
+    fields: dict[str, Any] = {"series": reading.series, "target": reading.target, "value": value}
+    if reading.step:
+        fields["step"] = reading.step
+    fields |= timing
+    if reason is not None:
+        fields |= reason_fields(reason, reading.code)
+    return fields
 
 
 def _value_and_reason(reading: Reading) -> tuple[float | None, str | None]:

@@ -1,8 +1,8 @@
-"""Carries out the fix `sidecar-limit` on kind, which puts a CPU limit on the logging sidecars.
+"""Puts a CPU limit on the pods' logging sidecars, to test whether that prevents the cascade.
 
-The fix's kustomize component starts the sidecars with a fixed limit. The run first raises that
-limit, so that it can measure what the sidecars use under the steady load. It then resizes the pods
-in place to twice that use: sidecars that use 12 millicores get a limit of 24m.
+With `--fix sidecar-limit`, a kustomize component starts the sidecars with a fixed limit. The run
+first raises that limit to measure what the sidecars use under the steady load. It then resizes the
+pods in place to twice that use: sidecars that use 12 millicores get a limit of 24m.
 
 Unlike a fault, the limit needs no undo, because it belongs to pods that the next run replaces.
 """
@@ -31,13 +31,13 @@ LIFTED_MILLICORES = 900
 """A resize cannot remove a limit, so the sidecars have this one while they are measured."""
 
 USE_MULTIPLE = 2.0
-"""The limit is this multiple of the use. Chosen: a backlog then drains about as fast as it grew."""
+"""The limit is this multiple of the use, so that a backlog drains about as fast as it grew."""
 
 MILLICORES_MIN = 10
 """The kubelet raises a lower limit to this one, the kernel's minimum of 1 ms in each 100 ms."""
 
 MEASURE_S = 30.0
-"""Filebeat sends its buffered lines three times within this period."""
+"""Filebeat sends its lines in batches, and the mean over this period includes three of them."""
 
 RESIZE_TIMEOUT_S = 90.0
 """A kubelet reports a resize within seconds, or at the latest when it next syncs the pod."""
@@ -143,9 +143,10 @@ class SidecarLimit:
         """Give all sidecars this limit, and wait until their kubelets report it."""
         limit = f"{millicores}m"
         for pod in self._workload_pods():
-            pod.sidecar_spec["resources"]["limits"]["cpu"] = limit
             # A merge patch replaces the whole list, so it has the other containers too.
-            patch = {"spec": {"containers": pod.body["spec"]["containers"]}}
+            containers = pod.body["spec"]["containers"]
+            _find_sidecar(containers)["resources"]["limits"]["cpu"] = limit
+            patch = {"spec": {"containers": containers}}
             pod.kube.merge(f"{PODS}/{pod.body['metadata']['name']}/resize", patch)
 
         check = partial(self._describe_pending_resize, limit)
@@ -167,6 +168,7 @@ class SidecarLimit:
         return None
 
     def _workload_pods(self) -> Iterator[_WorkloadPod]:
+        """Yield each pod. Its client is open only until the iteration leaves its cluster."""
         for cluster in self._clusters:
             with closing(cluster.kube()) as kube:
                 for body in kube.pods(label_selector("app")):

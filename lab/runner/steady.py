@@ -1,8 +1,9 @@
 """Checks that the platform is in a *steady state* before the first fault is injected.
 
 Without a steady state a run proves nothing, so it stops before it breaks anything. The platform is
-steady if, for a window of some seconds, all nodes are Ready, all pods run, Consul answers, and its
-servers hold the *blocking queries* (requests that wait for a change) that the experiment asks for.
+steady if, in a window of some seconds, all nodes were always Ready, all pods always ran, and Consul
+answered at least once. By their latest count, Consul's servers must also hold the *blocking
+queries* (requests that wait for a change) that the experiment asks for.
 """
 
 import threading
@@ -13,7 +14,11 @@ from lab.core.errors import Aborted
 from lab.history.history import Event
 
 WINDOW_S = 10.0
-"""The steady state must hold this long, which covers five samples of each node's lease."""
+"""The steady state must hold this long, which covers five samples of each node's heartbeat."""
+
+STEADY_PERIODS_MAX = 3
+"""Deadlines allow this many times an experiment's `steady_s` for its steady phase, because the
+search for the nodes' CPU limits may measure for `steady_s` more than once."""
 
 SETTLE_TIMEOUT_S = 45.0
 """The load gets this much extra time to settle after the steady phase. Then the run stops."""
@@ -39,20 +44,20 @@ _OPEN_QUERIES = _Source("consul_open_queries", "servers")
 
 
 class SteadyStateCheck:
-    """Judges the latest samples of a run. Register `observe` as an observer of its history.
-
-    Args:
-        consul: whether the platform has Consul servers.
-        queries: how many blocking queries those servers must hold.
-    """
+    """Judges the latest samples of a run. Register `observe` as an observer of its history."""
 
     def __init__(
-        self, pods: int, window_s: float = WINDOW_S, *, consul: bool = True, queries: int = 0
+        self,
+        expected_pods: int,
+        window_s: float = WINDOW_S,
+        *,
+        has_consul: bool = True,
+        expected_queries: int = 0,
     ) -> None:
-        self._pods = pods
+        self._expected_pods = expected_pods
         self._window_s = window_s
-        self._has_consul = consul
-        self._queries = queries
+        self._has_consul = has_consul
+        self._expected_queries = expected_queries
 
         # The probes' threads add the samples, and the runner's thread reads them.
         self._lock = threading.Lock()
@@ -78,17 +83,17 @@ class SteadyStateCheck:
         """
         age_s_max = windows * self._window_s
         problems = [
-            self._describe_wrong_value(_NODES_NOT_READY, 0, now_s, age_s_max),
-            self._describe_wrong_value(_PODS_RUNNING, self._pods, now_s, age_s_max),
+            self._value_violation(_NODES_NOT_READY, 0, now_s, age_s_max),
+            self._value_violation(_PODS_RUNNING, self._expected_pods, now_s, age_s_max),
         ]
         if self._has_consul and not self._recent_values(_CONSUL_READS, now_s, age_s_max):
             problems.append("the Consul servers did not answer a read")
-        problems.append(self._describe_missing_queries(now_s))
+        problems.append(self._queries_violation(now_s))
         return [problem for problem in problems if problem]
 
     def failure(self, now_s: float) -> Aborted:
         """Return the error of a run that gives up waiting for its steady state."""
-        if self._describe_missing_queries(now_s):
+        if self._queries_violation(now_s) is not None:
             advice = (
                 "read Consul's answers in locust.log in the run's folder, "
                 "and logs/forwarder.log in the cache; "
@@ -96,13 +101,13 @@ class SteadyStateCheck:
                 "--set workload.watches=N"
             )
         else:
-            fewer_pods = max(1, self._pods * 3 // 4)
+            fewer_pods = max(1, self._expected_pods * 3 // 4)
             advice = f"lab status; or fewer pods: --set workload.pods={fewer_pods}"
 
         cause = "; ".join(self.violations(now_s))
         return Aborted("reach a steady state before the fault", cause, advice)
 
-    def _describe_wrong_value(
+    def _value_violation(
         self, source: _Source, wanted: int, now_s: float, age_s_max: float
     ) -> str | None:
         name = f"{source.series}[{source.target}]"
@@ -115,8 +120,8 @@ class SteadyStateCheck:
                 return f"{name} was {value:g}, must be {wanted:g}"
         return None
 
-    def _describe_missing_queries(self, now_s: float) -> str | None:
-        if not self._queries:
+    def _queries_violation(self, now_s: float) -> str | None:
+        if not self._expected_queries:
             return None
 
         counts = self._recent_values(_OPEN_QUERIES, now_s, QUERIES_AGE_S_MAX)
@@ -125,10 +130,10 @@ class SteadyStateCheck:
 
         # Only the latest count is judged, because the load opens its queries one after another.
         latest_count = counts[-1]
-        if latest_count < QUERIES_SHARE_MIN * self._queries:
+        if latest_count < QUERIES_SHARE_MIN * self._expected_queries:
             return (
                 f"the Consul servers hold at most {latest_count:,.0f} "
-                f"of the {self._queries:,} blocking queries of workload.watches"
+                f"of the {self._expected_queries:,} blocking queries of workload.watches"
             )
         return None
 

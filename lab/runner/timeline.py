@@ -4,8 +4,10 @@ The timeline depends only on the experiment. `lab.runner.phases` follows it, and
 it. For example, `log-burst` has these steps:
 
      0 s  begin-phase outage, inject pause-broker
-    40 s  heal, begin-phase flood, flood
-    60 s  begin-phase recovery, steady-load
+    40 s  heal, begin-phase flood, start-burst
+    60 s  begin-phase recovery, end-burst
+
+The *flood* is the phase after an outage of Kafka. It may have a synthetic *burst* of log lines.
 """
 
 from collections.abc import Callable, Sequence
@@ -15,53 +17,41 @@ from typing import Literal
 from lab.experiments.experiment import Experiment
 from lab.experiments.time_lapse import find_kafka_outage
 
-StepAction = Literal["begin-phase", "heal", "inject", "flood", "steady-load", "backlog"]
+BacklogStep = Literal["count-lines-before", "start-backlog", "stop-backlog", "count-lines-after"]
+StepKind = Literal["begin-phase", "inject", "heal", "start-burst", "end-burst"] | BacklogStep
 
 HOLD_S_MAX = 3600.0
 """A run with `--hold` ends after the longest recovery phase that any experiment can have, so that a
 forgotten run does not fill the disk."""
 
-_ORDER_AT_SAME_TIME = (
-    "backlog end",  # The written log lines are counted just before Kafka returns.
+_ORDER_AT_SAME_TIME: tuple[StepKind, ...] = (
+    "count-lines-after",  # The pods' log lines are counted just before Kafka returns.
     "heal",  # Kafka is back before the flood phase begins.
     "begin-phase",  # A phase begins before its faults.
-    "backlog pause",  # The lines are also counted just before Kafka's pause.
+    "count-lines-before",  # The lines are also counted just before Kafka's outage.
     "inject",
-    "backlog write",  # The writing begins once Kafka is paused.
-    "backlog rest",
-    "flood",
-    "steady-load",
+    "start-backlog",  # The pods begin to write extra lines once Kafka is away.
+    "stop-backlog",
+    "start-burst",
+    "end-burst",
 )
 
 
 @dataclass(frozen=True, slots=True)
 class TimelineStep:
-    """Describes one scheduled step of a run.
+    """Describes one scheduled step of a run."""
 
-    Args:
-        at_s: the seconds after the steady phase.
-        action: what to do. "flood" starts a synthetic log burst, and "steady-load" ends it.
-        name: what the history calls the step, such as "outage", "pause-broker" or "write".
-        fault: for "inject" and "heal", the index of the fault or remedy in `Experiment.actions`.
-        waits_for: the indexes of the faults whose running injections and heals must finish first.
-    """
-
-    at_s: float
-    action: StepAction
-    name: str
-    fault: int | None = None
-    waits_for: tuple[int, ...] = ()
+    at_s: float  # seconds after the steady phase
+    kind: StepKind
+    name: str  # what the history calls the step, such as "outage" or "pause-broker"
+    action_index: int | None = None  # what to inject or heal, in `Experiment.actions`
+    waits_for: tuple[int, ...] = ()  # the faults whose running injections and heals must end first
 
 
 def timeline(experiment: Experiment) -> list[TimelineStep]:
     """Return all steps by time, then by `_ORDER_AT_SAME_TIME`, then by their place in the file."""
-    steps = [*_phase_steps(experiment), *_fault_steps(experiment), *_backlog_steps(experiment)]
-    return sorted(steps, key=_sort_key)
-
-
-def _sort_key(step: TimelineStep) -> tuple[float, int]:
-    label = f"backlog {step.name}" if step.action == "backlog" else step.action
-    return step.at_s, _ORDER_AT_SAME_TIME.index(label)
+    steps = [*_phase_steps(experiment), *_action_steps(experiment), *_backlog_steps(experiment)]
+    return sorted(steps, key=lambda step: (step.at_s, _ORDER_AT_SAME_TIME.index(step.kind)))
 
 
 def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
@@ -76,20 +66,20 @@ def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
     if experiment.flood_s:
         steps.append(TimelineStep(flood_at_s, "begin-phase", "flood", waits_for=all_faults))
         if experiment.workload.flood_lines_per_s:
-            steps.append(TimelineStep(flood_at_s, "flood", "flood"))
-            steps.append(TimelineStep(recovery_at_s, "steady-load", "flood"))
+            steps.append(TimelineStep(flood_at_s, "start-burst", name="flood"))
+            steps.append(TimelineStep(recovery_at_s, "end-burst", name="flood"))
     steps.append(TimelineStep(recovery_at_s, "begin-phase", "recovery", waits_for=all_faults))
     return steps
 
 
-def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
+def _action_steps(experiment: Experiment) -> list[TimelineStep]:
+    """Return the steps of the faults, and of the *remedies*: fixes that apply at a fixed time."""
+    heal_names = ["release"] * len(experiment.faults) + ["remedy-over"] * len(experiment.remedies)
+
     steps = []
-    for number, action in enumerate(experiment.actions):
-        # The faults come first. The rest are *remedies*: fixes that are applied at a fixed time.
-        is_fault = number < len(experiment.faults)
-        heal_name = "release" if is_fault else "remedy-over"
-        steps.append(TimelineStep(action.inject_at_s, "inject", action.name, fault=number))
-        steps.append(TimelineStep(action.heal_at_s, "heal", heal_name, fault=number))
+    for index, action in enumerate(experiment.actions):
+        steps.append(TimelineStep(action.inject_at_s, "inject", action.name, action_index=index))
+        steps.append(TimelineStep(action.heal_at_s, "heal", heal_names[index], action_index=index))
     return steps
 
 
@@ -102,10 +92,10 @@ def _backlog_steps(experiment: Experiment) -> list[TimelineStep]:
     outage = find_kafka_outage(experiment.faults)
     kafka_fault = tuple(number for number, fault in enumerate(experiment.faults) if fault is outage)
     return [
-        TimelineStep(time_lapse.begin_s, "backlog", "pause", waits_for=kafka_fault),
-        TimelineStep(time_lapse.begin_s, "backlog", "write", waits_for=kafka_fault),
-        TimelineStep(time_lapse.rest_at_s, "backlog", "rest", waits_for=kafka_fault),
-        TimelineStep(time_lapse.return_s, "backlog", "end", waits_for=kafka_fault),
+        TimelineStep(time_lapse.begin_s, "count-lines-before", "pause", waits_for=kafka_fault),
+        TimelineStep(time_lapse.begin_s, "start-backlog", "write", waits_for=kafka_fault),
+        TimelineStep(time_lapse.rest_at_s, "stop-backlog", "rest", waits_for=kafka_fault),
+        TimelineStep(time_lapse.return_s, "count-lines-after", "end", waits_for=kafka_fault),
     ]
 
 
@@ -122,10 +112,11 @@ def next_step(
     if not any(is_changing(number) for number in first.waits_for):
         return first
 
-    for step in steps:
-        if step.fault is not None and step.fault not in first.waits_for:
-            # Steps that are due at the same time keep their order.
-            return step if step.at_s > first.at_s else None
+    injections_and_heals = [step for step in steps if step.action_index is not None]
+    unblocked = [step for step in injections_and_heals if step.action_index not in first.waits_for]
+    # Steps that are due at the same time keep their order.
+    if unblocked and unblocked[0].at_s > first.at_s:
+        return unblocked[0]
     return None
 
 

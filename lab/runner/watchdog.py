@@ -6,6 +6,9 @@ A file, the *ledger*, lists the open faults, each with a deadline. The runner st
 * when a fault is past its deadline, which means that the runner is stuck;
 * when the input ends, which means that the runner has died;
 * when the runner sends `e` to say that the run is over. Usually nothing is left to heal then.
+
+It skips a fault whose injection hung, and which the runner has *given up*. That fault may still
+take effect after the watchdog has exited, so its entry must stay open for `lab heal`.
 """
 
 import contextlib
@@ -44,13 +47,10 @@ _RUN_ENDED = b"e"
 
 @dataclass(frozen=True, slots=True)
 class Healer:
-    """Runs the main loop of the watchdog.
-
-    Its log is in the folder `state`. Each attempt to heal gets new connections from `open_cluster`.
-    """
+    """Runs the main loop. Each attempt to heal gets new connections from `open_cluster`."""
 
     ledger: Ledger
-    state: Path
+    log_folder: Path
     open_cluster: Callable[[], Cluster]
     clock: Clock
 
@@ -64,7 +64,7 @@ class Healer:
 
             message = os.read(stdin, 100)
             if not message:
-                log_event(self.state, "the runner died")
+                log_event(self.log_folder, "the runner died")
                 return self._heal_before_exit(has_runner_died=True)
             if _RUN_ENDED in message:
                 return self._heal_before_exit(has_runner_died=False)
@@ -77,17 +77,17 @@ class Healer:
         if all(left_s > 0 for left_s in times_left_s):
             return min([LEDGER_CHECK_INTERVAL_S, *times_left_s])
 
-        log_event(self.state, "overdue", faults=[entry.id for entry in entries])
+        log_event(self.log_folder, "overdue", faults=[entry.id for entry in entries])
         self.heal()
         return RETRY_INTERVAL_S
 
     def _heal_before_exit(self, *, has_runner_died: bool) -> int:
         if not self.heal():
-            log_event(self.state, "given up")
+            log_event(self.log_folder, "given up")
             return 1
 
         if has_runner_died:
-            log_event(self.state, "done")
+            log_event(self.log_folder, "done")
         return 0
 
     def heal(self) -> bool:
@@ -100,48 +100,49 @@ class Healer:
         while entries := self._entries_to_heal():
             try:
                 healed = heal_and_close(entries, self.ledger, self.open_cluster())
-                log_event(self.state, "healed", faults=healed)
+                log_event(self.log_folder, "healed", faults=healed)
             except Exception as error:  # noqa: BLE001  # The clients can raise any error.
                 if isinstance(error, NotHealed):
                     problem = error.cause
                 else:
                     problem = f"{type(error).__name__}: {error}"
-                log_event(self.state, "not healed yet", why=problem[:500])
+                log_event(self.log_folder, "not healed yet", why=problem[:500])
                 return problem
         return None
 
     def _entries_to_heal(self) -> list[LedgerEntry]:
-        # The runner gives up on an injection that hangs. Its entry stays open for `lab heal` or the
-        # next run, because the fault may still take effect after the watchdog has exited.
         return [entry for entry in self.ledger.open_entries() if not entry.is_given_up]
 
 
-def log_event(state: Path, what: str, **fields: Any) -> None:
-    """Add a line to `watchdog.jsonl` in the folder `state`. A failed write stops no healing."""
+def log_event(log_folder: Path, what: str, **fields: Any) -> None:
+    """Add a line to `watchdog.jsonl`. A failed write stops no healing."""
     at_utc = SystemClock().utc().isoformat(timespec="milliseconds")
     event = {"at_utc": at_utc, "pid": os.getpid(), "what": what, **fields}
 
-    log_file = state / "watchdog.jsonl"
+    log_file = log_folder / "watchdog.jsonl"
     with contextlib.suppress(OSError), log_file.open("a", encoding="utf-8") as log:
         log.write(json.dumps(event) + "\n")
 
 
-def main(cluster: str, ledger: str, state: str, *arguments: str) -> int:
-    """Print `ready` and watch. `cluster` is the `module:function` that connects to the cluster."""
+def main(cluster_factory: str, ledger_file: str, log_folder: str, *factory_arguments: str) -> int:
+    """Print `ready` and watch. The factory is the function that connects to the cluster:
+
+    python -m lab.runner.watchdog MODULE:FUNCTION LEDGER_FILE LOG_FOLDER [ARGUMENT...]
+    """
     # The watchdog must outlive a signal that ends the runner.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
 
     try:
-        open_cluster = partial(pkgutil.resolve_name(cluster), *arguments)
+        open_cluster = partial(pkgutil.resolve_name(cluster_factory), *factory_arguments)
     except (ImportError, AttributeError, ValueError) as error:
-        log_event(Path(state), "cannot start", why=f"{type(error).__name__}: {error}")
+        log_event(Path(log_folder), "cannot start", why=f"{type(error).__name__}: {error}")
         return 2
 
     with contextlib.suppress(OSError):  # The runner may already have closed the pipe.
         os.write(_STDOUT, b"ready\n")
 
-    healer = Healer(Ledger(Path(ledger)), Path(state), open_cluster, SystemClock())
+    healer = Healer(Ledger(Path(ledger_file)), Path(log_folder), open_cluster, SystemClock())
     return healer.run(_STDIN)
 
 

@@ -21,23 +21,19 @@ READY_TIMEOUT_S = 30.0
 
 EXIT_TIMEOUT_S = 5.0
 
+_READY = b"ready"
 _LEDGER_CHANGED = b"l"
 _RUN_ENDED = b"e"
 
 
 @dataclass(frozen=True, slots=True)
 class WatchdogSpec:
-    """Holds the command-line arguments of the watchdog.
+    """Holds the command-line arguments of the watchdog."""
 
-    Args:
-        cluster: the `module:function` that connects to the cluster when called with `arguments`.
-        state: the folder for the watchdog's log, `watchdog.jsonl`.
-    """
-
-    cluster: str
+    cluster_factory: str  # the `module:function` that connects to the cluster
     ledger: Path
-    state: Path
-    arguments: tuple[str, ...] = ()
+    log_folder: Path  # for `watchdog.jsonl`
+    arguments: tuple[str, ...] = ()  # for the cluster factory
 
 
 KIND_WATCHDOG = WatchdogSpec(
@@ -57,14 +53,16 @@ class Watchdog:
 
     def start(self) -> ChildProcess:
         """Start the watchdog unless it is running, without waiting until it is ready."""
-        if self._process is not None and self._process.code is None:  # It has not exited.
-            return self._process
+        if self._process is not None:
+            has_exited = self._process.code is not None
+            if not has_exited:
+                return self._process
+            self.end()  # For a watchdog that has died, this only closes the pipes.
 
-        self.end()  # Close the pipes of a watchdog that has died.
         self._is_ready = False
 
         spec = self._spec
-        arguments = [spec.cluster, str(spec.ledger), str(spec.state), *spec.arguments]
+        arguments = [spec.cluster_factory, str(spec.ledger), str(spec.log_folder), *spec.arguments]
         self._process = ChildProcess([sys.executable, "-m", "lab.runner.watchdog", *arguments])
         return self._process
 
@@ -74,8 +72,8 @@ class Watchdog:
         if self._is_ready:
             return
 
-        if not self._await_output(process).startswith(b"ready"):
-            log_file = self._spec.state / "watchdog.jsonl"
+        if not self._await_output(process).startswith(_READY):
+            log_file = self._spec.log_folder / "watchdog.jsonl"
             cause = f"it is not ready; see {log_file}"
             raise Aborted("start the watchdog", cause, "lab doctor; then run again")
         self._is_ready = True
@@ -84,7 +82,7 @@ class Watchdog:
         """Return what the process prints first. That is empty if it exits or takes too long."""
         deadline_s = self._clock.now_s() + READY_TIMEOUT_S
         while self._clock.now_s() < deadline_s:
-            # Each wait is short, because a signal to another thread does not interrupt it.
+            # Each wait is short, because a Ctrl-C that reaches another thread does not end it.
             readable, _, _ = select([process.output], [], [], 1.0)
             if readable:
                 return os.read(process.output.fileno(), 100)

@@ -26,9 +26,12 @@ class World(Protocol):
         """Return the object that caps the nodes' CPU, or None if the nodes get no caps."""
 
     def prepare_machine(self) -> Experiment | None:
-        """Prepare the images. Return the experiment as adapted to this machine, or None if it fits.
+        """Get the machine ready for the run, for example by building missing images.
 
-        The runner holds the lock and has healed all faults when it calls this method.
+        The runner has locked the lab against other runs, and healed all faults, by this time.
+
+        Returns:
+            The experiment as adapted to this machine, or None to run it as it was requested.
 
         Raises:
             Refused: the machine cannot run the experiment; the run has not started.
@@ -69,8 +72,12 @@ class World(Protocol):
     def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
         """Store in `folder` what the services logged in the last `last_s` seconds.
 
-        Return the fields of one `log_file` event for each log.
+        Return the fields of one `log_file` event for each log. Each has the log's `name`, and a
+        `problem` if the log could not be saved.
         """
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count the log lines that were written, delivered and lost, once after the run."""
+        """Return the fields of the `accounting` event, such as the lines `written` and `delivered`.
+
+        The runner calls this method once, after a completed run.
+        """

@@ -7,10 +7,13 @@ from lab.runner import cpu_limits
 from lab.runner.life_cycle import LifeCycle, Status
 from lab.runner.phases import Phases
 
+_PROBLEM_CHARACTERS_MAX = 300
+
 
 def wrap_up(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
     """Record the final measurements, and then remove the CPU limits and Kafka's quota.
 
+    `phases` has driven the run, and holds its parts. It records no event if the disk is full.
     Return the problems that do not fail the run, such as "probe-consul did not end".
     """
     try:
@@ -18,10 +21,7 @@ def wrap_up(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
         _save_service_logs(phases, life_cycle.folder)
         if status == "completed":
             problems += _count_log_lines(phases)
-
-        requests = requests_for_history(life_cycle.folder)
-        if requests is not None:
-            phases.record_if_possible("requests", rows=requests)
+        _record_user_requests(phases, life_cycle.folder)
     finally:
         # The CPU limits go first, because the end of the quota releases a flood of logs.
         try:
@@ -33,12 +33,14 @@ def wrap_up(phases: Phases, life_cycle: LifeCycle, status: Status) -> list[str]:
 
 
 def _save_service_logs(phases: Phases, folder: Path) -> None:
+    """Save the logs, and record each with its `name`, and with a `problem` if it is missing."""
     with phases.progress.step("Saving the services' logs") as step:
         try:
-            logs = phases.world.save_logs(folder, phases.recorder.now_s() - phases.logs_since_s)
+            lookback_s = phases.recorder.now_s() - phases.logs_since_s
+            logs = phases.world.save_logs(folder, lookback_s)
         except Exception as error:  # noqa: BLE001  # Missing logs must not cost the result.
             problem = f"{type(error).__name__}: {error}"
-            logs = [{"name": "all logs", "problem": problem[:300]}]
+            logs = [{"name": "all logs", "problem": problem[:_PROBLEM_CHARACTERS_MAX]}]
 
         for log in logs:
             phases.record_if_possible("log_file", **log)
@@ -57,3 +59,10 @@ def _count_log_lines(phases: Phases) -> list[str]:
             step.set_detail(str(error))
             return [f"log lines were not counted: {error}"]
     return []
+
+
+def _record_user_requests(phases: Phases, folder: Path) -> None:
+    """Add the load generator's HTTP requests to the history, from its file in `folder`."""
+    requests = requests_for_history(folder)
+    if requests is not None:
+        phases.record_if_possible("requests", rows=requests)

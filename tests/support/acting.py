@@ -13,7 +13,7 @@ from lab.history.recorder import Recorder
 from lab.runner.actions import ActionRunner
 from lab.runner.control import ControlServer
 from lab.runner.link_judge import Judgement
-from lab.runner.response import Response
+from lab.runner.response import IncidentResponder
 from tests.support.fakes import FakeAgent, FakeClock, FakeCluster, FakeWatchdog
 
 QUERIES = 700
@@ -110,7 +110,7 @@ class ActingRun:
             self.recorder,
             FakeWatchdog(),
         )
-        self.response = Response(
+        self.response = IncidentResponder(
             self.experiment, self.clock, self.recorder, actions, self.judge, control
         )
         self.response.begin(0.0)

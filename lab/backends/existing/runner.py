@@ -50,8 +50,8 @@ def run(
 
 def _watchdog_spec(cluster: ExistingCluster) -> WatchdogSpec:
     return WatchdogSpec(
-        cluster="lab.clusters.existing.cluster:open_for_watchdog",
+        cluster_factory="lab.clusters.existing.cluster:open_for_watchdog",
         ledger=cluster.state / paths.FAULT_LEDGER_FILE.name,
-        state=cluster.state,
+        log_folder=cluster.state,
         arguments=astuple(cluster.context),
     )

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, NoReturn
+from typing import Any, NoReturn, get_args
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
@@ -34,7 +34,7 @@ from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.table import standard_probes, standard_watches
 from lab.runner.injection import undo_commands
 from lab.runner.injector import WATCHDOG_GRACE_S
-from lab.runner.timeline import TimelineStep, timeline, timeline_end_s
+from lab.runner.timeline import BacklogStep, TimelineStep, timeline, timeline_end_s
 from lab.sizing.corrections import needs_calibration
 from lab.workload.locust import LoadSettings, locust_argv, locust_environment
 
@@ -238,16 +238,16 @@ def _step_lines(
     step: TimelineStep, experiment: Experiment, cluster: PlatformCluster
 ) -> Iterator[str]:
     when = f"{experiment.steady_s + step.at_s:g} s:"
-    if step.action == "begin-phase":
+    if step.kind == "begin-phase":
         yield f"{when} phase {step.name}"
-    elif step.action == "flood":
+    elif step.kind == "start-burst":
         yield f"{when} send a synthetic log burst for {experiment.flood_s:g} s"
         yield _load_command_line(experiment, cluster, "flood", experiment.flood_s)
-    elif step.action == "backlog":
+    elif step.kind in get_args(BacklogStep):
         yield f"{when} {_describe_backlog_step(experiment, step.name)}"
-    elif step.fault is not None:
-        action = experiment.actions[step.fault]
-        if step.action == "inject":
+    elif step.action_index is not None:
+        action = experiment.actions[step.action_index]
+        if step.kind == "inject":
             yield from _injection_lines(when, action, experiment, cluster)
         else:
             yield _undo_line(f"{when} heal {action.name}", action)

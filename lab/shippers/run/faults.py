@@ -54,7 +54,7 @@ class ShipperFaults:
         Raises:
             NotHealed: the fault remains.
         """
-        failure = self.injector.heal(number, None)
+        failure = self.injector.heal(number)
         if failure:
             raise not_healed_error([failure])
 

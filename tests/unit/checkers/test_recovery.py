@@ -117,7 +117,7 @@ def test_a_run_that_was_stopped_early_says_nothing_about_a_recovery():
 
 def test_the_runner_learns_the_time_at_which_the_verdict_decides_link_10():
     history, verdict = histories.cascade().judged()
-    decided_at_s = judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s
+    decided_at_s = judge_so_far(history, [], judge_recovery=False).metastable_decidable_at_s
     assert decided_at_s == verdict.metastable.judged_at_s
     for end_s, fired in ((decided_at_s - 2, []), (decided_at_s + 2, [(10, decided_at_s)])):
         so_far = judge_so_far(
@@ -125,7 +125,7 @@ def test_the_runner_learns_the_time_at_which_the_verdict_decides_link_10():
             [10],
             judge_recovery=False,
         )
-        assert (so_far.fired, so_far.metastable_decided_at_s) == (fired, decided_at_s)
+        assert (so_far.fired, so_far.metastable_decidable_at_s) == (fired, decided_at_s)
 
 
 def test_the_runner_does_not_wait_for_link_10_where_waiting_cannot_decide_it():
@@ -135,7 +135,7 @@ def test_the_runner_does_not_wait_for_link_10_where_waiting_cannot_decide_it():
     )
     for history in (calm, unprobed):
         assert (
-            judge_so_far(history, [], judge_recovery=False).metastable_decided_at_s
+            judge_so_far(history, [], judge_recovery=False).metastable_decidable_at_s
             == history.phase_span_s("steady")[1]
         )
 

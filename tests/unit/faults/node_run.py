@@ -30,7 +30,7 @@ def injected_events(folder, fault):
         injector.inject(0, fault, cluster.clock.now_s() + 45, 0)
         injector.await_effects()
         cluster.clock.sleep(45)
-        injector.heal(0, None)
+        injector.heal(0)
     return events
 
 

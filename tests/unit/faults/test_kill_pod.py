@@ -70,7 +70,7 @@ def test_the_runner_kills_once_or_at_the_interval_and_records_the_pods(tmp_path,
         for _ in range(60):
             cluster.clock.sleep(1)
             injector.advance()
-            while injector.is_changing(0):
+            while injector.has_pending_change(0):
                 injector.advance()
     assert [(event.at_s, len(event["pods"])) for event in events if event["change"] == "hit"] == [
         (at_s, 1) for at_s in times_s

@@ -16,12 +16,13 @@ def test_the_caps_are_gone_only_while_locust_writes_and_the_count_is_that_of_the
         world.sizing,
         world.load,
         recorder,
+        origin_s=100,
     )
     world.cluster.agent.tallies |= {"a": tally_file(300), "b": tally_file(200)}
-    for state in ("pause", "write", "rest"):
-        writer.advance(state, origin_s=100)
+    for step in ("count-lines-before", "start-backlog", "stop-backlog"):
+        writer.take_step(step)
     world.cluster.agent.tallies |= {"a": tally_file(4300), "b": tally_file(3200)}
-    writer.advance("end", origin_s=100)
+    writer.take_step("count-lines-after")
     assert [(name, arguments) for name, arguments, _ in world.method_calls] == [
         ("sizing.lift", ()),
         ("load.start_backlog", (8400, 40)),

@@ -50,7 +50,7 @@ def test_the_undo_step_is_stored_from_before_injection_until_healing(
         ("send_signal", signal.SIGCONT)
     ]
     assert agent.held == held
-    assert injector.heal(0, None) is None
+    assert injector.heal(0) is None
     assert (agent.held, ledger.open_entries(), agent.frozen) == ({}, [], set())
 
 

@@ -552,7 +552,7 @@ def test_a_concurrent_run_is_refused_without_side_effects(harness: Harness) -> N
 def test_the_live_view_gets_the_folder_before_anything_happens_in_it(harness: Harness) -> None:
     shown = []
     harness.parts["view"] = SimpleNamespace(
-        opened=lambda folder: shown.append((folder, len(harness.history.events)))
+        follow_run=lambda folder: shown.append((folder, len(harness.history.events)))
     )
     harness.run()
     assert shown == [(harness.out, 0)]
@@ -578,7 +578,7 @@ def test_waiting_for_the_effect_of_one_fault_delays_no_other(
     harness: Harness, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The first effect shows only once the second fault is injected, so a runner that waits for it never sees it."""
-    monkeypatch.setattr("lab.runner.injection.FIRST_LOOK_S", 30)
+    monkeypatch.setattr("lab.runner.injection.EFFECT_CHECK_WAIT_S", 30)
     second_is_injected = threading.Event()
     harness.at("fault", second_is_injected.set, fault="kill-agents", change="injected")
     harness.world.cluster.broker_answers = lambda _: not second_is_injected.wait(20)

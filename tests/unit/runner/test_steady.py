@@ -36,7 +36,7 @@ GOOD = {
     ],
 )
 def test_violations_within_the_window_are_reported(changed, windows, wrong):
-    gate = SteadyStateCheck(pods=50)
+    gate = SteadyStateCheck(expected_pods=50)
     for (series, target), values in (GOOD | changed).items():
         for at_s, value in values:
             gate.observe(
@@ -54,7 +54,7 @@ def test_violations_within_the_window_are_reported(changed, windows, wrong):
     ],
 )
 def test_the_servers_must_hold_the_blocking_queries(counts, wrong):
-    gate = SteadyStateCheck(pods=50, queries=3000)
+    gate = SteadyStateCheck(expected_pods=50, expected_queries=3000)
     for (series, target), values in (GOOD | {("consul_open_queries", "servers"): counts}).items():
         for at_s, value in values:
             gate.observe(

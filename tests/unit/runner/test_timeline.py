@@ -8,15 +8,15 @@ from lab.runner.timeline import timeline, timeline_end_s
 
 def test_the_log_burst_starts_when_the_broker_is_back() -> None:
     assert [
-        (step.at_s, step.action, step.name) for step in timeline(load_experiment("log-burst"))
+        (step.at_s, step.kind, step.name) for step in timeline(load_experiment("log-burst"))
     ] == [
         (0, "begin-phase", "outage"),
         (0, "inject", "pause-broker"),
         (40, "heal", "release"),
         (40, "begin-phase", "flood"),
-        (40, "flood", "flood"),
+        (40, "start-burst", "flood"),
         (60, "begin-phase", "recovery"),
-        (60, "steady-load", "flood"),
+        (60, "end-burst", "flood"),
     ]
 
 
@@ -34,8 +34,8 @@ def test_the_backlog_is_written_within_the_pause_and_counted_before_the_return()
 
 def test_baseline_passes_through_the_same_phases_and_does_nothing() -> None:
     baseline, cascade = load_experiment("baseline"), load_experiment("cascade")
-    phases = [(step.at_s, step.name) for step in timeline(cascade) if step.action == "begin-phase"]
-    assert [(step.at_s, step.action, step.name) for step in timeline(baseline)] == [
+    phases = [(step.at_s, step.name) for step in timeline(cascade) if step.kind == "begin-phase"]
+    assert [(step.at_s, step.kind, step.name) for step in timeline(baseline)] == [
         (at_s, "begin-phase", name) for at_s, name in phases
     ]
     assert timeline_end_s(baseline) == timeline_end_s(cascade)
@@ -48,9 +48,9 @@ def test_empty_phases_are_skipped_except_recovery() -> None:
 def test_a_fault_that_ends_as_another_begins_is_healed_first() -> None:
     experiment = load_experiment("partition")
     acts = [
-        (step.at_s, step.action, step.fault)
+        (step.at_s, step.kind, step.action_index)
         for step in timeline(experiment)
-        if step.fault is not None
+        if step.action_index is not None
     ]
     assert acts == [
         (0, "inject", 0),
@@ -66,9 +66,9 @@ def test_a_remedy_has_its_own_end_step_and_may_run_in_any_phase() -> None:
     remedy = "{remedy: redeploy-agents, inject_at_s: 50, heal_at_s: 175}"
     experiment = load_experiment("log-burst", [f"remedies=[{remedy}]"])
     acts = [
-        (step.at_s, step.action, step.name, step.fault)
+        (step.at_s, step.kind, step.name, step.action_index)
         for step in timeline(experiment)
-        if step.fault is not None
+        if step.action_index is not None
     ]
     assert acts[1:] == [
         (40, "heal", "release", 0),
