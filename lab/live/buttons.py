@@ -35,8 +35,8 @@ class Buttons:
         self._secret = secrets.token_urlsafe(32)
         self._run_folder: Path | None = None
 
-    def publish_address(self, run_folder: Path, address: str) -> None:
-        """Store the address and the secret for `lab act --open`, if the run is held."""
+    def attach_run(self, run_folder: Path, address: str) -> None:
+        """Accept commands for this run. If it is held, store the address for `lab act --open`."""
         self._run_folder = run_folder
         if self._is_run_held():
             address_file = self._state_folder / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE
@@ -67,6 +67,12 @@ class Buttons:
 
 
 def _parse_command(body: bytes) -> OperatorCommand | None:
+    """Return the command in a request, or None. Each verb needs the key `action`:
+
+    {"verb": "start", "action": "scale-app"}      starts the action
+    {"verb": "release", "action": "scale-app"}    undoes it
+    {"verb": "end", "action": ""}                 ends the run
+    """
     try:
         fields = json.loads(body)
     except (ValueError, RecursionError):  # Deeply nested JSON exceeds the recursion limit.

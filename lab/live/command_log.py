@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime
 from io import TextIOWrapper
-from itertools import pairwise
 from logging.handlers import RotatingFileHandler
 from pathlib import Path
 
 from lab import __version__
 from lab.core.paths import cache
+from lab.live.masking import mask_secrets
 
 FILES_KEPT_PER_COMMAND = 50
 """This many files cover several weeks of nightly runs."""
@@ -44,6 +44,7 @@ class _LazyFileHandler(RotatingFileHandler):
         )
 
     def _open(self) -> TextIOWrapper:
+        """Begin each file with the preamble. The base class also calls this after a rotation."""
         file = super()._open()
         file.write(self._preamble)
         return file
@@ -67,7 +68,7 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     path = log_folder() / f"{command}-{now:%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
 
     if command == "shipper":  # Its arguments configure a user's deployment, and can hold secrets.
-        arguments = without_set_values(arguments)
+        arguments = mask_secrets(arguments)
     command_line = shlex.join(["lab", *arguments])
     context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
 
@@ -94,10 +95,10 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 
 def _delete_old_logs(command: str) -> None:
-    # The time in a name begins with the "2" of its year, and sorts the names by age.
-    oldest_first = sorted(log_folder().glob(f"{command}-2*.log"))
-    kept = FILES_KEPT_PER_COMMAND - 1  # One more is about to begin.
-    for path in oldest_first[:-kept]:
+    """Make room for one more log of the command. The time in their names sorts the logs by age."""
+    oldest_first = sorted(log_folder().glob(f"{command}-[0-9]*.log"))
+    old_logs_kept = FILES_KEPT_PER_COMMAND - 1
+    for path in oldest_first[:-old_logs_kept]:
         path.unlink(missing_ok=True)
         path.with_name(f"{path.name}.1").unlink(missing_ok=True)
 
@@ -123,40 +124,3 @@ def last_failed_command_log() -> Path | None:
         if exit_code and exit_code[1] != "0":
             return path
     return None
-
-
-def without_set_values(arguments: Sequence[str]) -> list[str]:
-    """Return the arguments of `lab shipper` with `***` in place of whatever can be a password.
-
-    This hides the value of each `--set`, the login and the query of each `--destination`, and the
-    password in any URL, such as a chart's. For example, `--set token=abc` becomes
-    `--set token=***`.
-    """
-    masked_arguments = []
-    for previous, argument in pairwise(["", *arguments]):
-        masked = argument
-        if previous == "--destination" or masked.startswith("--destination="):
-            masked = _hide_login_and_query(masked)
-        masked = _hide_url_password(masked)
-        if previous == "--set" or masked.startswith("--set="):
-            masked = _hide_assigned_value(masked)
-        masked_arguments.append(masked)
-    return masked_arguments
-
-
-def _hide_login_and_query(destination: str) -> str:
-    """Turn `loki=https://me:pw@host/push?key=1` into `loki=https://***@host/push?***`."""
-    before_login = r"(?:--destination=)?(?:[\w-]+=)?(?:\w+://)?"  # The option, a name, the scheme
-    # Everything from there to the last "@" counts as the login.
-    without_login = re.sub(rf"(?s)^({before_login}).*@", r"\1***@", destination)
-    return re.sub(r"(?s)\?.*", "?***", without_login)
-
-
-def _hide_url_password(argument: str) -> str:
-    """Turn `oci://me:pw@host/chart` into `oci://me:***@host/chart`."""
-    return re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", argument)
-
-
-def _hide_assigned_value(assignment: str) -> str:
-    """Turn `key=value` into `key=***`, also after `--set=`."""
-    return re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", assignment)

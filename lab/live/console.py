@@ -35,17 +35,13 @@ class LabConsole:
     """Prints with Rich, and implements `lab.core.progress.Progress`. Any thread may use it.
 
     Errors go to standard error, and everything else to standard output.
-
-    Attributes:
-        verbose: whether the user wants all details, and not only one screen.
-        columns: the width at which text is wrapped.
     """
 
-    columns = screen.COLUMNS
+    columns = screen.COLUMNS  # Text is wrapped at this width.
 
     def __init__(self, clock: Clock, *, on_stderr: bool = False) -> None:
         self._clock = clock
-        self.verbose = VERBOSE.get()
+        self.verbose = VERBOSE.get()  # The user wants all details, and not only one screen.
 
         # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
         stream = sys.stderr if on_stderr else sys.stdout
@@ -55,12 +51,13 @@ class LabConsole:
         )
         self._error_console = Console(stderr=True, highlight=False, soft_wrap=True)
 
-        # The steps are in the order of their start. The status threads only read a copy.
+        # The steps of all threads are in the order of their start, and the first is the outermost.
+        # The list needs no lock, because a reader that goes through it takes a copy.
         self._running_steps: list[ConsoleStep] = []
         self._spinners = Spinners()
 
     def line(self, *texts: str) -> None:
-        """Print each text as one line, however long."""
+        """Print each text as one line, without wrapping it."""
         for text in map(escape_control_characters, texts):
             log.info("%s", text)
             self.rich.print(text, markup=False)
@@ -101,7 +98,10 @@ class LabConsole:
 
     @contextmanager
     def step(self, title: str, allowed_s: float | None = None) -> Iterator[ConsoleStep]:
-        """Show a step while the block runs. The step fails if the block raises an exception."""
+        """Show a step while the block runs. The step fails if the block raises an exception.
+
+        `allowed_s` is only displayed, as in "3.0 s of 9 s allowed". The caller must enforce it.
+        """
         step = ConsoleStep(self._clock, title, allowed_s, started_s=self._clock.now_s())
         self._running_steps.append(step)
 
@@ -120,7 +120,8 @@ class LabConsole:
     def _print_status_lines(self, step: ConsoleStep) -> None:
         """Print a line such as "… Starting the lab (1 min): Pulling images, 3 of 5" now and then.
 
-        Only the outermost step prints. Its line ends with the state of the innermost step.
+        Only the outermost step prints. Its line ends with the state of the innermost step. The
+        other steps wait, since each may become the outermost if that belongs to another thread.
         """
         while not step.ended.wait(STATUS_INTERVAL_S):
             running = list(self._running_steps)
@@ -132,7 +133,8 @@ class LabConsole:
             if innermost is step:
                 self.text(step.with_detail(heading), hang=4)
             else:
-                self.text(innermost.with_detail(f"{heading}: {innermost.title}", ", "), hang=4)
+                heading += f": {innermost.title}"
+                self.text(innermost.with_detail(heading, separator=", "), hang=4)
 
     def _finish_step(self, step: ConsoleStep, *, succeeded: bool) -> None:
         step.ended.set()
@@ -146,10 +148,10 @@ class LabConsole:
         is_notable = is_outermost and (bool(step.detail) or step.elapsed_s >= QUICK_STEP_S)
         if self.verbose or not succeeded:
             self.rich.print(step.format_result(self.columns, succeeded=succeeded))
+        elif is_notable and self.rich.is_interactive:
+            self.rich.print(step.format_success_shortened(self.columns))
         elif is_notable:
-            self.rich.print(
-                step.format_brief_success(self.columns, one_line=self.rich.is_interactive)
-            )
+            self.rich.print(step.format_success_wrapped(self.columns))
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:

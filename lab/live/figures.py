@@ -1,7 +1,8 @@
-"""Formats the latest measurements of a run, for the terminal's live view and for plain output.
+"""Reads and formats the latest measurements of a run, for the live view and for plain output.
 
-An unknown value is shown as a question mark, and never as 0. `RunState.values` has the latest
-value for each pair of what was measured and where, such as `("pods_running", "lab")`.
+`RunState.values` has the latest value for each pair of what was measured and where, such as
+`("pods_running", "lab")`. An unknown value is shown as a question mark, and never as 0. In a list
+of counts, it is left out.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,8 +12,8 @@ from lab.report.run.state import RunState
 
 UNKNOWN = "?"
 
-_MS_UP_TO_TIMEOUT = "answer ms"
-"""With this unit, `number` writes a latency at or above the time-out as ">10 s"."""
+_MEMBER_SERIES = {"alive": "members_alive", "failed": "members_failed", "left": "members_left"}
+_FULLEST_POD_BACKLOG = ("log_backlog_bytes_max", "pod-max")
 
 
 def is_past_steady_phase(state: RunState) -> bool:
@@ -34,7 +35,12 @@ def format_consul_p99(state: RunState) -> str:
     """Return the latency of Consul's reads, such as "4.5 ms", or ">10 s" if they time out."""
     if state.p99_ms is None:
         return UNKNOWN
-    return _format_number(state.p99_ms, _MS_UP_TO_TIMEOUT)
+    return _format_number(state.p99_ms, unit="answer ms")  # This unit is capped at the time-out.
+
+
+def format_short_consul_p99(state: RunState) -> str:
+    """Return a text such as "4.5ms"."""
+    return format_consul_p99(state).replace(" ", "")
 
 
 def format_consul_p99_and_steady(state: RunState) -> str:
@@ -46,9 +52,13 @@ def format_consul_p99_and_steady(state: RunState) -> str:
 
 def format_member_counts(state: RunState) -> str:
     """Return the members of Consul's gossip pool, such as "44 alive, 9 failed"."""
-    labels = ("alive", "failed", "left")
-    counts = {label: state.values.get((f"members_{label}", "pool")) for label in labels}
+    counts = {label: state.values.get((series, "pool")) for label, series in _MEMBER_SERIES.items()}
     return _format_counts(counts, shown_if_zero="alive")
+
+
+def format_short_member_count(state: RunState) -> str:
+    """Return only the first count, such as "44"."""
+    return format_member_counts(state).split(" ")[0]
 
 
 def format_pod_counts(
@@ -62,14 +72,25 @@ def format_pod_counts(
 
 def format_log_backlog(state: RunState) -> str:
     """Return the size of the logs that wait to be shipped, such as "12.3 kB in fullest pod"."""
-    backlog_bytes = state.values.get(("log_backlog_bytes_max", "pod-max"))
+    backlog_bytes = state.values.get(_FULLEST_POD_BACKLOG)
     if backlog_bytes is None:
         return UNKNOWN
     return f"{_format_number(backlog_bytes, 'B')} in fullest pod"
 
 
+def format_short_log_backlog(state: RunState) -> str:
+    """Return a text such as "12.3kB"."""
+    backlog_bytes = state.values.get(_FULLEST_POD_BACKLOG)
+    if backlog_bytes is None:
+        return UNKNOWN
+    return _format_number(backlog_bytes, "B").replace(" ", "")
+
+
 def _format_counts(counts: Mapping[str, float | None], shown_if_zero: str) -> str:
-    """Turn `{"alive": 44, "failed": 0, "left": None}` into "44 alive"."""
+    """List the known counts. A count of zero is listed only for the label `shown_if_zero`.
+
+    For example, `{"alive": 44, "failed": 0, "left": None}` becomes "44 alive".
+    """
     parts = []
     for label, count in counts.items():
         if count is not None and (count != 0 or label == shown_if_zero):

@@ -8,20 +8,21 @@
     faults   pause-broker injected, heals in 25 s (watchdog at +30 s)
     ● 0 Kafka away -38s ● 1 log flood -32s  ○ 3 NotReady                      links
 
-A row along the time axis is a *strip*, and the text to its right is its *figure*. A *link* is a
-numbered step of the cascading failure, which *fires* when the run shows it. Times with a sign
-count from a key moment of the run, usually the return of Kafka. A narrow terminal gets no figures,
-and a low one loses whole lines.
+A row along the time axis is a *strip*, with a *caption* to its right. A *link* is a numbered step
+of the cascading failure, which *fires* when the run shows it. Times with a sign count from
+`zero_s`, the same moment as in the report: usually Kafka's return. A narrow terminal gets no
+captions, and a short one loses whole lines.
 """
 
 import textwrap
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.checkers.links.table import LINKS
 from lab.core.formatting import phase_label, short_node
 from lab.live import figures
 from lab.live.strips import (
+    PLAIN,
     Glyphs,
     SparklineScale,
     StyledText,
@@ -38,46 +39,74 @@ from lab.runner.injector import WATCHDOG_GRACE_S
 StyledLine = list[StyledText]
 
 WIDE_LAYOUT_COLUMNS_MIN = 64
-"""From this width on, figures stand to the right of the strips, which then have 26 columns."""
-LABEL_COLUMNS = 9
-FIGURE_COLUMNS = 28
-"""The figure to the right of a strip can be as long as `28 alive, 40 failed, 22 left`."""
-NARROW_STRIP_LABEL_COLUMNS = 14
-"""In the narrow layout, the label of a sparkline also holds its figure."""
-NARROW_STATUS_LABEL_COLUMNS = 6
+"""From this width on, captions stand to the right of the strips, which then have 26 columns."""
 COLUMNS_PER_LINK = 20
 """One link takes this many columns for its symbol, number, name and time."""
-NODE_LINES_MIN = 2
-"""The nodes get at least the ruler and a summary."""
+RULER_LINES = 1
+NODE_SUMMARY_LINES = 1
 
-SPARKLINE_SCALES = {
-    # The latency, in ms, ranges from a fast answer to the probes' time-out.
-    "p99": SparklineScale(low=1.0, high=10_000.0, logarithmic=True),
-    "members": SparklineScale(low=0.0, high=1.0, shows_minimum=True),
-    # In bytes. A steady pod stays at the lowest level, and 500 waiting lines reach the highest.
-    "backlog": SparklineScale(low=0.0, high=100_000.0),
+
+@dataclass(frozen=True, slots=True)
+class _Margins:
+    """Holds the columns that are kept free beside the strips and before the status texts."""
+
+    strip_label: int
+    status_label: int
+    caption: int
+
+
+_LONGEST_CAPTION = " 28 alive, 40 failed, 22 left"
+_WIDE_MARGINS = _Margins(strip_label=9, status_label=9, caption=len(_LONGEST_CAPTION))
+_NARROW_MARGINS = _Margins(strip_label=14, status_label=6, caption=0)
+
+
+@dataclass(frozen=True, slots=True)
+class _SparklineRow:
+    """Describes one of `RunState.rows`. On a narrow canvas, its label has the short caption."""
+
+    scale: SparklineScale
+    caption: Callable[[RunState], str]
+    short_caption: Callable[[RunState], str]
+
+
+_SPARKLINE_ROWS = {
+    "p99": _SparklineRow(
+        # The latency, in ms, ranges from a fast answer to the probes' time-out.
+        SparklineScale(low=1.0, high=10_000.0, logarithmic=True),
+        figures.format_consul_p99_and_steady,
+        figures.format_short_consul_p99,
+    ),
+    "members": _SparklineRow(
+        SparklineScale(low=0.0, high=1.0, shows_minimum=True),
+        figures.format_member_counts,
+        figures.format_short_member_count,
+    ),
+    "backlog": _SparklineRow(
+        # In bytes. A steady pod stays at the lowest level, and 500 waiting lines reach the highest.
+        SparklineScale(low=0.0, high=100_000.0),
+        figures.format_log_backlog,
+        figures.format_short_log_backlog,
+    ),
 }
 
 
 @dataclass(frozen=True, slots=True)
 class Canvas:
-    """Describes the space that a frame may use, and what the keyboard adds to it.
-
-    Args:
-        bottom_line: offers the keys; empty for no such line.
-        help_entries: keys and their explanations. If there are any, help replaces the picture.
-    """
+    """Describes the space that a frame may use, and what the keyboard adds to it."""
 
     width: int
     height: int
     glyphs: Glyphs
-    bottom_line: str = ""
-    help_entries: Sequence[tuple[str, str]] = ()
+    bottom_line: str = ""  # offers the keys; empty for no such line
+    help_entries: Sequence[tuple[str, str]] = ()  # If there are any, help replaces the picture.
 
     @property
     def is_wide(self) -> bool:
-        """Return whether figures fit to the right of the strips."""
         return self.width >= WIDE_LAYOUT_COLUMNS_MIN
+
+    @property
+    def margins(self) -> _Margins:
+        return _WIDE_MARGINS if self.is_wide else _NARROW_MARGINS
 
 
 def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
@@ -90,29 +119,25 @@ def lay_out_frame(state: RunState, canvas: Canvas) -> list[StyledLine]:
     header = _header_lines(state, canvas)
     sparklines = _sparkline_lines(state, scale, canvas)
     links = _link_lines(state, canvas)
-    status = _pod_count_lines(state, canvas) + _fault_lines(state, canvas)
+    faults = _wide_fault_lines(state) if canvas.is_wide else _narrow_fault_lines(state)
+    status = _pod_count_lines(state, canvas) + faults
 
-    # The nodes get the lines that are left.
-    free_lines = canvas.height - len(header + sparklines + status + links + footer)
-    nodes = _node_lines(state, scale, canvas, room=max(free_lines, NODE_LINES_MIN))
-    free_lines -= len(nodes)
-
-    # If the frame is too high, the sections lose their last lines in this order.
-    for section in (sparklines, nodes, status, links):
-        while free_lines < 0 and section:
-            section.pop()
-            free_lines += 1
-
+    body_height = canvas.height - len(header) - len(footer)
+    nodes = _node_lines(state, scale, canvas, body_height - len(sparklines + status + links))
+    _trim_to_height([sparklines, nodes, status, links], body_height)
     return _crop(header + nodes + sparklines + status + links + footer, canvas)
+
+
+def _trim_to_height(sections: Sequence[list[StyledLine]], height: int) -> None:
+    """Delete the last lines of the first section, then of the second, until all fit together."""
+    for section in sections:
+        while section and sum(map(len, sections)) > height:
+            section.pop()
 
 
 def _time_scale(state: RunState, canvas: Canvas) -> TimeScale:
     """Return the time axis of all strips: from the first phase to the planned end of the run."""
-    if canvas.is_wide:
-        columns = canvas.width - LABEL_COLUMNS - len(" ") - FIGURE_COLUMNS
-    else:
-        columns = canvas.width - NARROW_STRIP_LABEL_COLUMNS
-
+    columns = canvas.width - canvas.margins.strip_label - canvas.margins.caption
     phases, planned_end_s = state.phase_schedule()
     begin_s = 0.0
     if phases:
@@ -140,8 +165,8 @@ def _header_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
         time = f"{separator}at {_signed_seconds(state.at_s, state)} s"
 
     if canvas.is_wide:
-        return [[styled_title, (separator + progress + time, "")]]
-    return [[styled_title, (time, "")], [(progress, "")]]
+        return [[styled_title, (separator + progress + time, PLAIN)]]
+    return [[styled_title, (time, PLAIN)], [(progress, PLAIN)]]
 
 
 def _describe_phase(state: RunState) -> str:
@@ -152,20 +177,21 @@ def _describe_phase(state: RunState) -> str:
     return f"{description} of {_format_duration(planned_s)}"
 
 
-def _node_lines(state: RunState, scale: TimeScale, canvas: Canvas, room: int) -> list[StyledLine]:
-    """Return the ruler and a strip for each node, in at most `room` lines."""
+def _node_lines(state: RunState, scale: TimeScale, canvas: Canvas, height: int) -> list[StyledLine]:
+    """Return the ruler and a strip for each node, or a summary for those that exceed `height`."""
     phases, _ = state.phase_schedule()
     ruler = _strip_line("", [(phase_ruler(phases, scale, canvas.glyphs), "dim")], "", canvas)
 
     # The control plane comes first. Sorting by length puts worker9 before worker10.
     names = sorted(state.nodes, key=lambda name: ("control" not in name, len(name), name))
-    room_for_nodes = room - 1
-    if len(names) <= room_for_nodes:
+    free_lines = max(height - RULER_LINES, NODE_SUMMARY_LINES)
+    if len(names) <= free_lines:
         return [ruler, *(_node_line(name, state, scale, canvas) for name in names)]
 
     # The nodes that were not Ready for longest stay, and the last line sums up the others.
     worst_first = sorted(names, key=lambda name: _total_not_ready_s(name, state), reverse=True)
-    hidden = set(worst_first[room_for_nodes - 1 :])
+    shown_count = free_lines - NODE_SUMMARY_LINES
+    hidden = set(worst_first[shown_count:])
     lines = [_node_line(name, state, scale, canvas) for name in names if name not in hidden]
 
     not_ready = hidden.intersection(figures.not_ready_nodes(state))
@@ -175,76 +201,66 @@ def _node_lines(state: RunState, scale: TimeScale, canvas: Canvas, room: int) ->
 
 def _node_line(name: str, state: RunState, scale: TimeScale, canvas: Canvas) -> StyledLine:
     changes = state.nodes[name]
-    changed_at_s, condition = changes[-1]
-    figure = ""
-    if condition != "True":
-        figure = f"not Ready {_format_duration(state.at_s - changed_at_s)}"
-    return _strip_line(short_node(name), node_strip(changes, scale, canvas.glyphs), figure, canvas)
+    strip = node_strip(changes, scale, canvas.glyphs)
+
+    latest = ready_periods(changes, state.at_s)[-1]
+    caption = "" if latest.is_ready else f"not Ready {_format_duration(latest.duration_s)}"
+    return _strip_line(short_node(name), strip, caption, canvas)
 
 
 def _total_not_ready_s(name: str, state: RunState) -> float:
     periods = ready_periods(state.nodes[name], state.at_s)
-    return sum(period.end_s - period.begin_s for period in periods if period.condition != "True")
+    return sum(period.duration_s for period in periods if not period.is_ready)
 
 
 def _sparkline_lines(state: RunState, scale: TimeScale, canvas: Canvas) -> list[StyledLine]:
-    figures_by_row = {
-        "p99": figures.format_consul_p99_and_steady(state),
-        "members": figures.format_member_counts(state),
-        "backlog": figures.format_log_backlog(state),
-    }
-
     lines = []
-    for row, values_by_second in state.rows.items():
-        strip = sparkline(values_by_second, scale, canvas.glyphs, SPARKLINE_SCALES[row])
-        figure = figures_by_row[row]
-        label = row if canvas.is_wide else _label_with_figure(row, figure)
-        lines.append(_strip_line(label, strip, figure, canvas))
+    for name, values_by_second in state.rows.items():
+        row = _SPARKLINE_ROWS[name]
+        strip = sparkline(values_by_second, scale, canvas.glyphs, row.scale)
+        label = name if canvas.is_wide else f"{name} {row.short_caption(state)}"
+        lines.append(_strip_line(label, strip, row.caption(state), canvas))
     return lines
 
 
-def _label_with_figure(row: str, figure: str) -> str:
-    """Return "p99 4.5ms" for "4.5 ms (steady 3 ms)", or "members 44" for "44 alive, 9 failed"."""
-    words = figure.split(" ")
-    if row == "members":
-        return f"{row} {words[0]}"
-    return f"{row} {''.join(words[:2])}"
-
-
-def _strip_line(label: str, strip: Sequence[StyledText], figure: str, canvas: Canvas) -> StyledLine:
-    if canvas.is_wide:
-        return [(_fit(label, LABEL_COLUMNS), "dim"), *strip, (f" {figure}", "")]
-    return [(_fit(label, NARROW_STRIP_LABEL_COLUMNS), "dim"), *strip]
+def _strip_line(label: str, strip: StyledLine, caption: str, canvas: Canvas) -> StyledLine:
+    line = [(_fit(label, canvas.margins.strip_label), "dim"), *strip]
+    if canvas.margins.caption:
+        line.append((f" {caption}", PLAIN))
+    return line
 
 
 def _pod_count_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the pod counts in at most two lines."""
-    label_columns = LABEL_COLUMNS if canvas.is_wide else NARROW_STATUS_LABEL_COLUMNS
+    label_columns = canvas.margins.status_label
     text_columns = max(canvas.width - label_columns, 1)
     rows = textwrap.wrap(figures.format_pod_counts(state), text_columns)
-    return _under_label("pods", label_columns, [(row, "") for row in rows[:2]])
+    return _under_label("pods", label_columns, [(row, PLAIN) for row in rows[:2]])
 
 
-def _fault_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
+def _wide_fault_lines(state: RunState) -> list[StyledLine]:
     faults = state.faults.values()
     zero_s = state.clock.zero_s
-    if canvas.is_wide:
-        texts = [(describe_active_fault(fault, state.at_s, zero_s), "yellow") for fault in faults]
-        return _under_label("faults", LABEL_COLUMNS, texts or [("none open", "")])
+    texts = [(describe_active_fault(fault, state.at_s, zero_s), "yellow") for fault in faults]
+    return _under_label("faults", _WIDE_MARGINS.status_label, texts or [("none open", PLAIN)])
 
-    # In the narrow layout, each fault has a label, and its heal gets a line of its own.
-    label = ("fault".ljust(NARROW_STATUS_LABEL_COLUMNS), "dim")
-    indent = (" " * NARROW_STATUS_LABEL_COLUMNS, "")
+
+def _narrow_fault_lines(state: RunState) -> list[StyledLine]:
+    """Return a line with a label for each fault, and another line for its heal."""
+    label = ("fault".ljust(_NARROW_MARGINS.status_label), "dim")
+    indent = (" " * _NARROW_MARGINS.status_label, PLAIN)
+    zero_s = state.clock.zero_s
+
     lines: list[StyledLine] = []
-    for fault in faults:
+    for fault in state.faults.values():
         lines.append([label, (f"{fault.name} {fault.change}", "yellow")])
         if fault.heal_at_s is not None:
             lines.append([indent, (_describe_heal(fault.heal_at_s, state.at_s, zero_s), "yellow")])
-    return lines or [[label, ("none open", "")]]
+    return lines or [[label, ("none open", PLAIN)]]
 
 
 def describe_active_fault(fault: OpenFault, at_s: float, zero_s: float = 0.0) -> str:
-    """Describe a fault at the moment `at_s`. The time with a sign counts from `zero_s`."""
+    """Return a text such as "pause-broker injected, heals in 25 s (watchdog at +30 s)"."""
     if fault.heal_at_s is None:
         return f"{fault.name} {fault.change}"
     return f"{fault.name} {fault.change}, {_describe_heal(fault.heal_at_s, at_s, zero_s)}"
@@ -261,7 +277,7 @@ def _describe_heal(heal_at_s: float, at_s: float, zero_s: float) -> str:
 def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
     """Return the links that the run measures, with as many in each line as fit."""
     if state.links is None:
-        return _under_label("chain", LABEL_COLUMNS, [("not judged yet", "dim")])
+        return _under_label("chain", _WIDE_MARGINS.status_label, [("not judged yet", "dim")])
 
     measured_links = [link for link in state.links if link.status != "unmeasured"]
     cells = [_link_cell(link, state, canvas.glyphs) for link in measured_links]
@@ -279,10 +295,11 @@ def _link_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
 
 def _link_cell(link: LinkStatus, state: RunState, glyphs: Glyphs) -> StyledText:
     """Return "● 1 log flood -32s" or "○ 3 NotReady", padded to `COLUMNS_PER_LINK`."""
-    name = f"{link.link} {LINKS[link.link].short}"
+    number = link.link
+    name = f"{number} {LINKS[number].short}"
     if link.fired_at_s is None:
         expected_links = state.experiment.get("expected", {}).get("links", ())
-        style = "" if link.link in expected_links else "dim"
+        style = PLAIN if number in expected_links else "dim"
         return _fit(f"{glyphs.quiet} {name}", COLUMNS_PER_LINK), style
 
     # The name is cut rather than the time.
@@ -305,9 +322,9 @@ def _help_lines(state: RunState, canvas: Canvas) -> list[StyledLine]:
     ]
 
     lines: list[StyledLine] = [[("keys", "bold")]]
-    lines += [[(f"{key:8}{meaning}", "")] for key, meaning in canvas.help_entries]
+    lines += [[(f"{key:8}{meaning}", PLAIN)] for key, meaning in canvas.help_entries]
     lines += [[], [("signs", "bold")]]
-    lines += [[(f"{glyph:8}{meaning}", "")] for glyph, meaning in legend]
+    lines += [[(f"{glyph:8}{meaning}", PLAIN)] for glyph, meaning in legend]
     return lines
 
 
@@ -343,7 +360,7 @@ def _crop_line(line: StyledLine, width: int) -> StyledLine:
 
 
 def _signed_seconds(at_s: float, state: RunState) -> str:
-    """Return the seconds since the run's key moment, such as "-25" or "+30"."""
+    """Return the seconds since `zero_s`, such as "-25" or "+30"."""
     return f"{round(at_s - state.clock.zero_s):+}"
 
 

@@ -12,6 +12,7 @@ import tty
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
+from enum import Enum, auto
 from select import select
 
 POLL_INTERVAL_S = 0.5
@@ -32,26 +33,33 @@ _QUIT = _Key("q", "quit", "stop watching; the run continues")
 _HELP = _Key("?", "help", "help")
 
 
+class _Dialog(Enum):
+    """Names what the view shows that the next key press closes."""
+
+    NONE = auto()
+    HELP = auto()
+    ABORT_QUESTION = auto()
+
+
 class KeyHandler:
     """Interprets key presses, and tells the view which keys to offer.
 
     The reading thread calls `press`, while the drawing thread only reads the flags.
 
     Args:
-        abort: aborts the run; None when watching the run of another process.
-        leave: stops watching; None in the process that runs the experiment.
+        on_abort: aborts the run; None when watching the run of another process.
+        on_quit: stops watching; None in the process that runs the experiment.
     """
 
     def __init__(
-        self, abort: Callable[[], None] | None = None, leave: Callable[[], None] | None = None
+        self, on_abort: Callable[[], None] | None = None, on_quit: Callable[[], None] | None = None
     ) -> None:
-        self._abort = abort
-        self._leave = leave
+        self._on_abort = on_abort
+        self._on_quit = on_quit
         self._has_keyboard = False
         self._has_run_ended = False
-        self._is_confirming_abort = False
         self._is_aborting = False
-        self._is_help_shown = False
+        self._dialog = _Dialog.NONE
         self.paused = False
 
     def note_keyboard_available(self) -> None:
@@ -60,25 +68,26 @@ class KeyHandler:
     def note_run_ended(self) -> None:
         self._has_run_ended = True
         self.paused = False
-        self._is_help_shown = False
+        if self._dialog is _Dialog.HELP:
+            self._dialog = _Dialog.NONE
 
     def press(self, key: str) -> None:
         """Handle one key press. While a question or the help is shown, any key closes it."""
-        if self._is_confirming_abort:
-            self._is_confirming_abort = False
-            if key == "y" and self._abort is not None:
+        if self._dialog is _Dialog.ABORT_QUESTION:
+            self._dialog = _Dialog.NONE
+            if key == "y" and self._on_abort is not None:
                 self._is_aborting = True
-                self._abort()
-        elif self._is_help_shown:
-            self._is_help_shown = False
+                self._on_abort()
+        elif self._dialog is _Dialog.HELP:
+            self._dialog = _Dialog.NONE
         elif key == _HELP.character:
-            self._is_help_shown = True
+            self._dialog = _Dialog.HELP
         elif key == _PAUSE.character:
             self.paused = not self.paused
-        elif key == _ABORT.character and self._abort is not None and not self._is_aborting:
-            self._is_confirming_abort = True
-        elif key == _QUIT.character and self._leave is not None:
-            self._leave()
+        elif key == _ABORT.character and self._on_abort is not None and not self._is_aborting:
+            self._dialog = _Dialog.ABORT_QUESTION
+        elif key == _QUIT.character and self._on_quit is not None:
+            self._on_quit()
 
     def bottom_line(self) -> str:
         """Return the last line of the view, such as "p: pause, a: abort, ?: help"."""
@@ -86,9 +95,9 @@ class KeyHandler:
             return ""
         if self._is_aborting:
             return "aborting: healing all faults first"
-        if self._is_confirming_abort:
+        if self._dialog is _Dialog.ABORT_QUESTION:
             return "heal all faults and abort the run? y: yes, any other key: no"
-        if self._is_help_shown:
+        if self._dialog is _Dialog.HELP:
             return "any key: back"
         if self.paused:
             return "VIEW PAUSED, the run continues. p: resume"
@@ -96,26 +105,26 @@ class KeyHandler:
 
     def help_entries(self) -> Sequence[tuple[str, str]]:
         """Return each key with its explanation, or nothing unless the help is shown."""
-        if not self._is_help_shown:
+        if self._dialog is not _Dialog.HELP:
             return ()
 
         entries = [(key.character, key.explanation) for key in self._available_keys()]
-        same_as_ctrl_c = _ABORT if self._abort else _QUIT
+        same_as_ctrl_c = _ABORT if self._on_abort else _QUIT
         entries.append(("Ctrl-C", same_as_ctrl_c.explanation))
         return entries
 
     def _available_keys(self) -> list[_Key]:
         keys = [_PAUSE]
-        if self._abort is not None:
+        if self._on_abort is not None:
             keys.append(_ABORT)
-        if self._leave is not None:
+        if self._on_quit is not None:
             keys.append(_QUIT)
         return [*keys, _HELP]
 
 
 @contextmanager
-def read_keys(keys: KeyHandler, redraw: Callable[[], None]) -> Iterator[None]:
-    """Pass typed keys to `keys` while the block runs, and call `redraw` after them.
+def read_keys(handler: KeyHandler, redraw: Callable[[], None]) -> Iterator[None]:
+    """Pass typed keys to `handler` while the block runs, and call `redraw` after them.
 
     Nothing is read without a terminal, or while the process is a background job.
     """
@@ -127,23 +136,23 @@ def read_keys(keys: KeyHandler, redraw: Callable[[], None]) -> Iterator[None]:
     original_settings = termios.tcgetattr(stdin)
     stop = threading.Event()
     reader = threading.Thread(
-        target=_read_until_stopped, args=(stdin, keys, redraw, stop), name="keys", daemon=True
+        target=_read_until_stopped, args=(stdin, handler, redraw, stop), name="keys", daemon=True
     )
 
     try:
         tty.setcbreak(stdin, termios.TCSANOW)  # This mode keeps keyboard signals such as Ctrl-C.
-        keys.note_keyboard_available()
+        handler.note_keyboard_available()
         reader.start()
         yield
     finally:
         stop.set()
-        if _is_in_foreground():
+        if _is_in_foreground():  # In the background, this call would stop the run (SIGTTOU).
             termios.tcsetattr(stdin, termios.TCSANOW, original_settings)
         reader.join(2 * POLL_INTERVAL_S)
 
 
 def _read_until_stopped(
-    stdin: int, keys: KeyHandler, redraw: Callable[[], None], stop: threading.Event
+    stdin: int, handler: KeyHandler, redraw: Callable[[], None], stop: threading.Event
 ) -> None:
     while not stop.is_set():
         readable, _, _ = select([stdin], [], [], POLL_INTERVAL_S)
@@ -157,7 +166,7 @@ def _read_until_stopped(
         if not typed:  # The input was closed.
             return
         for key in typed.decode(errors="ignore"):
-            keys.press(key)
+            handler.press(key)
         redraw()
 
 

@@ -34,7 +34,7 @@ SERVE_AFTER_RUN_S_MAX = 15.0
 
 LinksCallback = Callable[[list[LinkStatus]], None]
 
-_page_server: ContextVar["_PageServer | None"] = ContextVar("serving", default=None)
+_page_server: ContextVar["_PageServer | None"] = ContextVar("page_server", default=None)
 """This is the server of the enclosing `serve_live_page`."""
 
 
@@ -51,7 +51,7 @@ def serve_live_page() -> Iterator[str | None]:
         yield server.address
     finally:
         _page_server.reset(token)
-        server.close()
+        server.stop_monitor()
 
 
 @contextlib.contextmanager
@@ -71,8 +71,9 @@ def monitor_run(
     """
     with contextlib.ExitStack() as stack:
         server = _page_server.get()
+        # The server's monitor outlives the run, to serve its report. The server stops it later.
         monitor = server.claim_fresh_monitor() if server else None
-        if monitor is None:  # This monitor has no page, so it can end with the run.
+        if monitor is None:  # A monitor without a page ends with the run.
             monitor = stack.enter_context(contextlib.closing(MonitorProcess()))
 
         with monitor.follow_run(run, on_change, render):
@@ -80,10 +81,7 @@ def monitor_run(
 
 
 class MonitorProcess:
-    """Controls one monitor. If the monitor fails, the run goes on without links and page.
-
-    The monitor serves the page on `listener`, if there is one.
-    """
+    """Controls one monitor, which serves the page on `listener`. If it fails, the run goes on."""
 
     def __init__(self, listener: socket.socket | None = None) -> None:
         descriptors = [listener.fileno()] if listener else []
@@ -112,19 +110,19 @@ class MonitorProcess:
 
     def close(self) -> None:
         """End the monitor. After a run, it first gets time to hand the report to its viewers."""
-        if self._reader is None:  # It has never followed a run.
-            self._child.end(EXIT_TIMEOUT_S)
-        else:
+        if self._reader:  # This exists once the monitor has followed a run.
             self._child.close_stdin_and_wait(SERVE_AFTER_RUN_S_MAX + EXIT_TIMEOUT_S)
-            self._child.end(EXIT_TIMEOUT_S)
+        self._child.end(EXIT_TIMEOUT_S)  # Terminate the process if it is still running.
+
+        if self._reader:
             self._reader.join(EXIT_TIMEOUT_S)
         self._child.output.close()
 
     def _read_link_updates(self, on_change: LinksCallback) -> None:
         for line in self._child.output:
-            # The last line is cut off if the monitor was killed.
-            with contextlib.suppress(ValueError, TypeError):
-                on_change([LinkStatus(**fields) for fields in json.loads(line)])
+            with contextlib.suppress(ValueError, TypeError):  # A killed monitor cuts its last line.
+                links = [LinkStatus(**fields) for fields in json.loads(line)]
+                on_change(links)
 
 
 class _PageServer:
@@ -140,15 +138,19 @@ class _PageServer:
 
     def claim_fresh_monitor(self) -> MonitorProcess | None:
         """Return a monitor for the next run, or None if the port cannot be opened again."""
-        if self._has_served_a_run:  # The first run uses the monitor that `__init__` has started.
-            self.close()
-            with contextlib.suppress(LabError), listen(self._port) as listener:
-                self._monitor = MonitorProcess(listener)
+        if not self._has_served_a_run:  # The first run uses the monitor from `__init__`.
+            self._has_served_a_run = True
+            return self._monitor
 
-        self._has_served_a_run = True
+        self.stop_monitor()
+        try:
+            with listen(self._port) as listener:
+                self._monitor = MonitorProcess(listener)
+        except LabError:
+            return None
         return self._monitor
 
-    def close(self) -> None:
+    def stop_monitor(self) -> None:
         if self._monitor:
             self._monitor.close()
         self._monitor = None

@@ -17,6 +17,7 @@ import sys
 import threading
 from collections.abc import Sequence
 from dataclasses import asdict
+from functools import partial
 from io import FileIO
 from pathlib import Path
 from pkgutil import resolve_name
@@ -60,6 +61,7 @@ class _Monitor:
         with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as from_parent:
             self._open_run(from_parent.readline(), site)
             self._judge_until_run_ends(from_parent)
+            self._judge_last_time_and_close_output()
             from_parent.read()  # Keep serving until the parent closes the pipe.
 
         self._wait_for_viewers()
@@ -70,34 +72,39 @@ class _Monitor:
     def _start_site(self, descriptor: int) -> LocalSite:
         listener = socket.socket(fileno=descriptor)
         site = LocalSite(self._answer_request, listener, post=self._buttons.answer)
-        threading.Thread(target=site.serve, args=(None,), daemon=True).start()
+        # The site ends with the process, so it need not wake up to check whether it is closed.
+        serve = partial(site.serve, close_within_s=None)
+        threading.Thread(target=serve, daemon=True).start()
         return site
 
     def _open_run(self, request: bytes, site: LocalSite | None) -> None:
+        """Attach the parent's run. Its events come last, because the page shows them at once."""
         folder, renderer_name = json.loads(request)
         self._run.render = resolve_name(renderer_name) if renderer_name else None
         self._run_folder = Path(folder)
 
         if site:
-            self._buttons.publish_address(self._run_folder, site.address)
+            self._buttons.attach_run(self._run_folder, site.address)
         self._run.read_events = HistoryTail.for_run(self._run_folder).read_new_events
 
     def _judge_until_run_ends(self, from_parent: FileIO) -> None:
         while True:
-            next_update_in_s = self._run.update()
-            readable, _, _ = select([from_parent], [], [], next_update_in_s)
+            next_judgement_in_s = self._run.update()  # This reads new events, and judges them.
+            readable, _, _ = select([from_parent], [], [], next_judgement_in_s)
             if readable:  # The parent has sent the empty line, or is gone.
-                break
+                return
 
+    def _judge_last_time_and_close_output(self) -> None:
+        # A thread that serves the page can also judge and print, but only while it holds this lock.
         with self._run.lock:
             self._run.update(force=True)
             # This closes the pipe, which the parent waits for, and still lets later writes succeed.
             os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
 
     def _wait_for_viewers(self) -> None:
-        """Give the browsers that show the page time to fetch the final report."""
+        """Wait until each browser that shows the page has the final report, or stops polling."""
         deadline_s = self._clock.now_s() + SERVE_AFTER_RUN_S_MAX
-        while self._page.count_viewers() and self._read_final_report():
+        while self._page.count_viewers() > 0 and self._read_final_report():
             if self._clock.now_s() >= deadline_s:
                 return
             self._clock.sleep(VIEWERS_POLL_INTERVAL_S)
@@ -126,4 +133,6 @@ if __name__ == "__main__":
     try:
         _Monitor().main(sys.argv[1:])
     except (LabError, OSError, ValueError):
+        # The history is unreadable, or the parent is gone: a pipe is broken, or its first line is
+        # empty and thus not JSON. A run goes on without its monitor.
         sys.exit(1)

@@ -1,11 +1,14 @@
 """Reports a run line by line, for output that cannot be redrawn, such as a pipe or a CI log.
 
-Each event that matters gets a sentence, such as "Kafka is frozen", and a status line appears at
-intervals. After the steady phase, each line begins with its time relative to the run's key moment,
-usually the return of Kafka.
+Each event that matters gets a sentence, and a status line appears at intervals. After the steady
+phase, each line begins with its time, which usually counts from Kafka's return:
+
+      -40 s  Kafka is frozen
+      +12 s  node w3 is NotReady
+      +20 s  … nodes: 5 of 6 Ready; pods: 41 running; Consul p99: 4.5 ms
 
 `--verbose` prints every phase and every state of a fault instead, and a fuller status line more
-often. The command's log file always has those states.
+often. The command's log file always has those lines.
 """
 
 import threading
@@ -24,6 +27,7 @@ from lab.live.printable import escape_control_characters
 from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 VERBOSE_STATUS_INTERVAL_S = 10.0
+_HANGING_INDENT = 2
 
 
 class PlainLineOutput:
@@ -41,27 +45,30 @@ class PlainLineOutput:
 
     def observe(self, event: Event) -> None:
         """Print the line for an event, if it has one, or else a status line if that is due."""
-        verbose_line = self._tracker.observe(event)
-        state = self._tracker.state
-
+        technical_line = self._tracker.observe(event)  # for example, "phase outage of 40 s"
         if event.kind == "phase" and not self._shows_times:
-            self._next_status_s = event.at_s + self._status_interval_s
-            if figures.is_past_steady_phase(state):
-                # The note says from which moment the times count.
-                self._print(event.at_s, f"The experiment begins. {state.clock.note}")
-                self._shows_times = True
+            self._note_early_phase(event.at_s)
 
-        if verbose_line and self._verbose:
-            self._print(event.at_s, verbose_line)
-            return
-        if verbose_line:
-            log.info("%s", escape_control_characters(verbose_line))
+        if technical_line:
+            if self._verbose:
+                self._print(event.at_s, technical_line)
+                return
+            log.info("%s", escape_control_characters(technical_line))
 
-        sentence = narrate_event(event, state)
-        if sentence:
+        if sentence := narrate_event(event, self._tracker.state):
             self._print(event.at_s, sentence)
         elif event.kind == "sample" and event.at_s >= self._next_status_s:
             self._print_status(event.at_s)
+
+    def _note_early_phase(self, at_s: float) -> None:
+        """Restart the interval of the status lines. After the steady phase, begin to show times."""
+        self._next_status_s = at_s + self._status_interval_s
+
+        state = self._tracker.state
+        if figures.is_past_steady_phase(state):
+            # The note says from which moment the times count.
+            self._print(at_s, f"The experiment begins. {state.clock.note}")
+            self._shows_times = True
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         """Print each *link*, a step of the cascading failure, once it has happened (*fired*).
@@ -70,15 +77,12 @@ class PlainLineOutput:
         """
         self._tracker.update_links(links)
 
-        fired = [
-            (link.fired_at_s, link.link, link.title)
-            for link in links
-            if link.fired_at_s is not None
-        ]
-        for fired_at_s, number, title in sorted(fired):
+        titles = {link.link: link.title for link in links}
+        fired = [(link.fired_at_s, link.link) for link in links if link.fired_at_s is not None]
+        for fired_at_s, number in sorted(fired):
             if number not in self._printed_links:
                 self._printed_links.add(number)
-                self._print(fired_at_s, f"link {number} fired: {title}")
+                self._print(fired_at_s, f"link {number} fired: {titles[number]}")
 
     def _print_status(self, at_s: float) -> None:
         self._next_status_s = at_s + self._status_interval_s
@@ -89,21 +93,25 @@ class PlainLineOutput:
             self._print(at_s, f"… {_format_brief_status(state)}")
 
     def _print(self, at_s: float, text: str) -> None:
-        state = self._tracker.state
-        line = escape_control_characters(text)
-        hanging_indent = 2
-        if self._shows_times:
-            time = offset(at_s - state.clock.zero_s).replace(NBSP, " ")
-            line = f"{time:>7}  {line}"
-            hanging_indent += len(f"{time}  ")
-        elif state.simulated:
-            line = f"SIMULATED: {line}"
+        """Print a line, and copy it to the command's log."""
+        prefix, hanging_indent = self._prefix_and_indent(at_s)
+        line = prefix + escape_control_characters(text)
         log.info("%s", line)
 
         parts = [line] if self._verbose else wrap(line, hanging_indent)
         with self._print_lock:  # The parts of a wrapped line stay together.
             for part in parts:
                 self._console.print(part, markup=False, highlight=False, soft_wrap=True)
+
+    def _prefix_and_indent(self, at_s: float) -> tuple[str, int]:
+        """Return the time, or before there are times the mark of a simulation, and the indent."""
+        state = self._tracker.state
+        if not self._shows_times:
+            return ("SIMULATED: " if state.simulated else ""), _HANGING_INDENT
+
+        time = offset(at_s - state.clock.zero_s).replace(NBSP, " ")
+        # `wrap` adds the padding before the time to the indent by itself.
+        return f"{time:>7}  ", len(f"{time}  ") + _HANGING_INDENT
 
 
 def _format_brief_status(state: RunState) -> str:

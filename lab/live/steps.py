@@ -26,18 +26,19 @@ QUICK_STEP_S = 2.0
 _SUCCEEDED = "✓"
 _FAILED = "✗"
 _MARK_COLUMNS = len(f"{_SUCCEEDED} ")
+_CONTINUATION_INDENT = 4
 
 
 @dataclass(eq=False)
 class ConsoleStep:
-    """Implements `lab.core.progress.ProgressStep`. `allowed_s` is the step's time limit, if any."""
+    """Implements `lab.core.progress.ProgressStep`."""
 
     clock: Clock
     title: str
-    allowed_s: float | None
+    allowed_s: float | None  # a time limit to show, which is not enforced here
     started_s: float
     detail: str = ""
-    ended: threading.Event = field(default_factory=threading.Event)
+    ended: threading.Event = field(default_factory=threading.Event)  # set by the console
 
     def set_detail(self, text: str) -> None:
         self.detail = text
@@ -57,27 +58,36 @@ class ConsoleStep:
         return f"{text}{separator}{self.detail}" if self.detail else text
 
     def format_result(self, columns: int, *, succeeded: bool) -> Text:
-        """Return the line of a finished step with its exact time, wrapped at `columns`."""
+        """Return the outcome with the exact time, for a failed step or for `--verbose`."""
         mark = _SUCCEEDED if succeeded else _FAILED
-        title = escape_control_characters(self.title)
-        line = escape_control_characters(self.with_detail(f"{mark} {title} ({self.elapsed_text})"))
-        return _style_result(screen.wrap(line, hang=4, columns=columns), mark, title)
+        return self._wrap_result(mark, f" ({self.elapsed_text})", columns)
 
-    def format_brief_success(self, columns: int, *, one_line: bool) -> Text:
-        """Return the line of a successful step with its rough time, either cut or wrapped."""
-        duration = "" if self.elapsed_s < QUICK_STEP_S else f" ({long_duration(self.elapsed_s)})"
-        title = escape_control_characters(self.title)
-        if one_line:  # The title is cut first, so that the duration still fits.
-            title = screen.shorten(title, columns - _MARK_COLUMNS - len(duration))
+    def format_success_wrapped(self, columns: int) -> Text:
+        """Return a success with its rough time and its whole text, for a pipe or a CI log."""
+        return self._wrap_result(_SUCCEEDED, self._rough_duration(), columns)
+
+    def format_success_shortened(self, columns: int) -> Text:
+        """Return a success with its rough time in one line, for a terminal."""
+        duration = self._rough_duration()
+        # The title is cut first, so that the duration still fits.
+        title_columns = columns - _MARK_COLUMNS - len(duration)
+        title = screen.shorten(escape_control_characters(self.title), title_columns)
 
         line = escape_control_characters(self.with_detail(f"{_SUCCEEDED} {title}{duration}"))
-        if one_line:
-            return _style_result([screen.shorten(line, columns)], _SUCCEEDED, title)
-        return _style_result(screen.wrap(line, hang=4, columns=columns), _SUCCEEDED, title)
+        return _style_result([screen.shorten(line, columns)], _SUCCEEDED, title)
+
+    def _rough_duration(self) -> str:
+        return "" if self.elapsed_s < QUICK_STEP_S else f" ({long_duration(self.elapsed_s)})"
+
+    def _wrap_result(self, mark: str, duration: str, columns: int) -> Text:
+        title = escape_control_characters(self.title)
+        line = escape_control_characters(self.with_detail(f"{mark} {title}{duration}"))
+        lines = screen.wrap(line, hang=_CONTINUATION_INDENT, columns=columns)
+        return _style_result(lines, mark, title)
 
 
 def _style_result(lines: Sequence[str], mark: str, title: str) -> Text:
-    """Colour the mark of a finished step, and dim everything after its title."""
+    """Colour the mark, and dim what follows the title, assuming that the title is not wrapped."""
     styled = Text("\n".join(lines))
     styled.stylize("green" if mark == _SUCCEEDED else "red", 0, len(mark))
     styled.stylize("dim", _MARK_COLUMNS + len(title))
@@ -93,10 +103,12 @@ class Spinners:
 
     @contextmanager
     def show(self, step: ConsoleStep, console: Console) -> Iterator[None]:
+        """Show the step with a spinner while the block runs."""
         with self._lock:
             if self._display is None:
                 self._display = _create_display(console)
                 self._display.start()
+            # The display's template reads the time and the detail from the field `step`.
             task = self._display.add_task(step.title, total=None, step=step)
         try:
             yield

@@ -10,47 +10,53 @@ The picture of a run has three kinds of strip, which share one `TimeScale`:
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
-from itertools import groupby, pairwise
+from itertools import groupby
 
 from lab.core.formatting import phase_label
 
 StyledText = tuple[str, str]
-"""A text and its Rich style, such as `("──", "green")`. The style may be empty."""
+"""A text and its Rich style, such as `("──", "green")`."""
 ReadyChanges = Sequence[tuple[float, str]]
 """The changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
 
-_EPSILON = 1e-6
-"""Moving the end of a time span back by this much keeps it out of the column that begins there."""
+PLAIN = ""
+"""A text with this style has the terminal's own colours."""
 
-_BLANK: StyledText = (" ", "")
+_EPSILON = 1e-6
+"""A span that ends this much earlier, in seconds or columns, stays out of the next column."""
+
+_DURATION_S_MIN = 1e-6
+_SEVERITY_BY_CONDITION = {"True": 0, "Unknown": 1, "False": 2}
+_BLANK: StyledText = (" ", PLAIN)
 
 
 @dataclass(frozen=True, slots=True)
 class Glyphs:
-    """Holds the characters to draw with. Each state has its own, so no colours are needed.
+    """Holds the characters to draw with. Each state has its own, so no colours are needed."""
 
-    Args:
-        levels: the heights of a sparkline, lowest first.
-        ready, not_ready, unknown: a node whose Ready condition is True, False or Unknown.
-        future: time that is still to come.
-        fired, quiet: a step of the cascading failure that has happened, and one that has not.
-        phase_start: marks a phase on the ruler.
-        separator: stands between the parts of the header.
-    """
-
-    levels: str
-    ready: str
-    not_ready: str
-    unknown: str
-    future: str
-    fired: str
-    quiet: str
-    phase_start: str
-    separator: str
+    levels: str = "▁▂▃▄▅▆▇█"  # the heights of a sparkline
+    ready: str = "─"  # a node whose Ready condition is True
+    not_ready: str = "█"  # a node whose Ready condition is False
+    unknown: str = "▒"  # a node whose Ready condition is Unknown
+    future: str = "·"  # time that is still to come
+    fired: str = "●"  # a step of the cascading failure that has happened
+    quiet: str = "○"  # a step that has not happened
+    phase_start: str = "▏"  # on the ruler
+    separator: str = "·"  # between the parts of the header
 
 
-UNICODE_GLYPHS = Glyphs("▁▂▃▄▅▆▇█", "─", "█", "▒", "·", "●", "○", "▏", "·")
-ASCII_GLYPHS = Glyphs("_.:-=+*#", "-", "#", "?", " ", "*", "o", "|", "-")
+UNICODE_GLYPHS = Glyphs()
+ASCII_GLYPHS = Glyphs(
+    levels="_.:-=+*#",
+    ready="-",
+    not_ready="#",
+    unknown="?",
+    future=" ",
+    fired="*",
+    quiet="o",
+    phase_start="|",
+    separator="-",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,7 +70,7 @@ class TimeScale:
 
     @property
     def duration_s(self) -> float:
-        return max(self.end_s - self.begin_s, _EPSILON)  # It is used as a divisor.
+        return max(self.end_s - self.begin_s, _DURATION_S_MIN)  # It is used as a divisor.
 
     def column_at(self, at_s: float) -> int:
         """Return the column of a moment. A moment outside the scale gets the nearest column."""
@@ -79,19 +85,12 @@ class TimeScale:
 
 @dataclass(frozen=True, slots=True)
 class SparklineScale:
-    """Describes the vertical scale of a sparkline.
+    """Describes the vertical scale of a sparkline."""
 
-    Args:
-        low: the value of the lowest level.
-        high: the value of the highest level, unless the series has a larger value.
-        logarithmic: suits values that range from milliseconds to seconds.
-        shows_minimum: a column shows its lowest value instead of its highest.
-    """
-
-    low: float
-    high: float
-    logarithmic: bool = False
-    shows_minimum: bool = False
+    low: float  # the value of the lowest level
+    high: float  # the value of the highest level, unless the series has a larger value
+    logarithmic: bool = False  # suits values that range from milliseconds to seconds
+    shows_minimum: bool = False  # A column shows its lowest value instead of its highest.
 
     def position(self, value: float) -> float:
         """Return where a value lies on the axis: the value itself, or its logarithm."""
@@ -107,16 +106,29 @@ class ReadyPeriod:
     condition: str
 
     @property
+    def duration_s(self) -> float:
+        return self.end_s - self.begin_s
+
+    @property
+    def is_ready(self) -> bool:
+        return self.condition == "True"
+
+    @property
     def severity(self) -> int:
-        """Rank the condition from best to worst: True, Unknown, False."""
-        return {"True": 0, "False": 2}.get(self.condition, 1)
+        return _SEVERITY_BY_CONDITION.get(self.condition, _SEVERITY_BY_CONDITION["Unknown"])
+
+    def cell(self, glyphs: Glyphs) -> StyledText:
+        if self.is_ready:
+            return glyphs.ready, "green"
+        return (glyphs.not_ready if self.condition == "False" else glyphs.unknown), "red"
 
 
 def ready_periods(changes: ReadyChanges, now_s: float) -> list[ReadyPeriod]:
     """Return the periods between a node's changes. The last one lasts until `now_s`."""
+    ends_s = [changed_at_s for changed_at_s, _condition in changes[1:]] + [now_s]
     return [
         ReadyPeriod(begin_s, end_s, condition)
-        for (begin_s, condition), (end_s, _) in pairwise([*changes, (now_s, "")])
+        for (begin_s, condition), end_s in zip(changes, ends_s, strict=False)
     ]
 
 
@@ -135,19 +147,11 @@ def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> list[
 
     # Worse conditions are drawn later, so that they overwrite better ones.
     for period in sorted(ready_periods(changes, scale.now_s), key=lambda period: period.severity):
-        cell = _node_cell(period.condition, glyphs)
+        cell = period.cell(glyphs)
         for column in scale.columns_between(period.begin_s, period.end_s):
             cells[column] = cell
 
     return merge_same_style(_with_future_marked(cells, scale, glyphs))
-
-
-def _node_cell(condition: str, glyphs: Glyphs) -> StyledText:
-    if condition == "True":
-        return glyphs.ready, "green"
-    if condition == "False":
-        return glyphs.not_ready, "red"
-    return glyphs.unknown, "red"
 
 
 def sparkline(
@@ -184,9 +188,10 @@ def _column_values(
 
     # The loop avoids the scale's methods, because it covers the whole run for each redraw.
     for second, value in values_by_second.items():
-        left = (second - scale.begin_s) * columns_per_s
-        right = left + columns_per_s - _EPSILON
-        for column in range(max(int(left), 0), min(int(right) + 1, scale.columns)):
+        position = (second - scale.begin_s) * columns_per_s
+        first_column = max(int(position), 0)
+        last_column = min(int(position + columns_per_s - _EPSILON), scale.columns - 1)
+        for column in range(first_column, last_column + 1):
             values[column] = worst(values.get(column, value), value)
     return values
 

@@ -40,13 +40,13 @@ class TerminalOutput:
         self._tracker = tracker
         self._console = console
         self._keys = keys
-        # Adding this to the console's clock gives the time of the run, also between its events.
-        self._clock_offset_s = -console.get_time()
+        # The run's time is the console's time since this moment. Each event corrects it.
+        self._run_start_on_console_s = console.get_time()
         self._paused_state: RunState | None = None
 
     def observe(self, event: Event) -> None:
         self._tracker.observe(event)
-        self._clock_offset_s = event.at_s - self._console.get_time()
+        self._run_start_on_console_s = self._console.get_time() - event.at_s
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         self._tracker.update_links(links)
@@ -63,23 +63,20 @@ class TerminalOutput:
 
     def _state_to_draw(self) -> RunState:
         """Return the run's present state, or the state from when the user paused the view."""
-        if not self._keys.paused:
-            self._paused_state = None
-            return self._present_state()
+        is_paused = self._keys.paused
+        if is_paused and self._paused_state:
+            return self._paused_state
 
-        state = self._paused_state or self._present_state()
-        self._paused_state = state
+        state = self._tracker.snapshot(self._console.get_time() - self._run_start_on_console_s)
+        self._paused_state = state if is_paused else None
         return state
-
-    def _present_state(self) -> RunState:
-        return self._tracker.snapshot(self._console.get_time() + self._clock_offset_s)
 
 
 Output = TerminalOutput | PlainLineOutput
 
 
 class LiveView:
-    """Passes a run's events to an output, together with the links that a child process finds.
+    """Passes a run's events to an output, together with the links from the monitor process.
 
     If the output raises an exception, the view reports that once and shows nothing more, so that
     the run can go on and heal its faults.
@@ -93,7 +90,7 @@ class LiveView:
 
     @property
     def observers(self) -> tuple[Callable[[Event], None], ...]:
-        """Return the functions that the run calls with each event."""
+        """Return `observe` in the form that `lab.runner.run.RunContext` takes."""
         return (self.observe,)
 
     def observe(self, event: Event) -> None:
@@ -103,7 +100,7 @@ class LiveView:
         self._show_safely(lambda: self._output.update_links(links))
 
     def follow_run(self, folder: Path) -> None:
-        """Start that child process for the run in `folder`. If it fails, no links are shown."""
+        """Start the monitor for the run in `folder`. If that fails, no links are shown."""
         with contextlib.suppress(Unavailable):
             self._monitoring.enter_context(monitor_run(folder, self.update_links))
 
@@ -128,7 +125,7 @@ class LiveView:
 def live_view(console: Console) -> Iterator[LiveView]:
     """Show the run of this process on `console` while the block runs."""
     # The abort key does the same as Ctrl-C: the run heals all faults, and stops.
-    keys = KeyHandler(abort=lambda: os.kill(os.getpid(), signal.SIGINT))
+    keys = KeyHandler(on_abort=lambda: os.kill(os.getpid(), signal.SIGINT))
     with (
         open_output(RunTracker(), console, keys) as output,
         contextlib.closing(LiveView(output, console)) as view,

@@ -19,7 +19,7 @@ from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
 from lab.live.keys import KeyHandler
 from lab.live.view import Output, open_output, render_state
-from lab.report.run.state import LinkStatus, RunTracker
+from lab.report.run.state import LinkStatus, RunState, RunTracker
 from lab.report.serve.growing_run import Replay
 
 HISTORY_POLL_INTERVAL_S = 0.5
@@ -43,24 +43,25 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
     tracker = RunTracker()
     user_quit = threading.Event()
 
-    with open_output(tracker, console, KeyHandler(leave=user_quit.set)) as output:
-        forwarder = _EventForwarder(output, clock, JUDGING_CPU_SHARE)
+    with open_output(tracker, console, KeyHandler(on_quit=user_quit.set)) as output:
+        feed = _JudgingFeed(output, clock, JUDGING_CPU_SHARE)
         while True:
             was_alive = alive()  # Ask before reading, so that the last events are not missed.
             new_events = history.read_new_events()
-            forwarder.forward(new_events)
+            feed.forward(new_events)  # The output passes them on to `tracker`.
 
             if tracker.state.ended:
                 return f"the run has ended: {run}"
             if not was_alive and not new_events:
-                end_s = tracker.state.at_s - tracker.state.origin_s
-                return (
-                    f"the run was killed: its history ends at {end_s:.0f} s; "
-                    "heal its faults with: lab heal"
-                )
+                return _describe_killed_run(tracker.state)
             if user_quit.wait(HISTORY_POLL_INTERVAL_S):
                 command = f"lab watch {quote(str(run))}"
                 return f"stopped watching; the run continues. To watch again: {command}"
+
+
+def _describe_killed_run(state: RunState) -> str:
+    end_s = state.at_s - state.origin_s
+    return f"the run was killed: its history ends at {end_s:.0f} s; heal its faults with: lab heal"
 
 
 def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:
@@ -68,10 +69,10 @@ def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:
     replay = Replay(HistoryTail.for_run(run).read_new_events(), clock, speed)
     user_quit = threading.Event()
 
-    with open_output(RunTracker(), console, KeyHandler(leave=user_quit.set)) as output:
-        forwarder = _EventForwarder(output, clock, REPLAY_JUDGING_CPU_SHARE)
+    with open_output(RunTracker(), console, KeyHandler(on_quit=user_quit.set)) as output:
+        feed = _JudgingFeed(output, clock, REPLAY_JUDGING_CPU_SHARE)
         while not replay.finished:
-            forwarder.forward(replay.read_due_events())
+            feed.forward(replay.read_due_events())
             if user_quit.wait(HISTORY_POLL_INTERVAL_S):
                 return f"stopped watching {run}"
     return f"end of {run}"
@@ -88,18 +89,18 @@ def print_state(
         Refused: the history is missing or damaged.
     """
     events = HistoryTail.for_run(run).read_new_events()
-    if at_s is not None:
-        if from_steady:
-            at_s += History(events).origin_s
-        events = [event for event in events if event.at_s <= at_s]
+    if at_s is None:
+        cutoff_s = max((event.at_s for event in events), default=0.0)
+    else:
+        cutoff_s = History(events).origin_s + at_s if from_steady else at_s
+        events = [event for event in events if event.at_s <= cutoff_s]
 
     tracker = RunTracker()
     for event in events:
         tracker.observe(event)
     tracker.update_links(judge_links(events))
 
-    state = tracker.snapshot(at_s or 0.0)  # A snapshot is never earlier than the last event.
-    console.print(render_state(state, console))
+    console.print(render_state(tracker.snapshot(cutoff_s), console))
     console.line()
 
 
@@ -110,7 +111,7 @@ def judge_links(events: list[Event]) -> list[LinkStatus]:
     return [LinkStatus.of(result) for result in results]
 
 
-class _EventForwarder:
+class _JudgingFeed:
     """Passes events to an output, and judges the links as often as its share of a core allows."""
 
     def __init__(self, output: Output, clock: Clock, cpu_share: float) -> None:
@@ -118,7 +119,7 @@ class _EventForwarder:
         self._clock = clock
         self._cpu_share = cpu_share
         self._events: list[Event] = []
-        self._judged_events = 0
+        self._judged_event_count = 0
         self._next_judging_s = clock.now_s()
 
     def forward(self, new_events: Sequence[Event]) -> None:
@@ -129,13 +130,13 @@ class _EventForwarder:
 
         is_due = self._clock.now_s() >= self._next_judging_s
         has_run_ended = any(event.kind == "end" for event in new_events)
-        if len(self._events) > self._judged_events and (is_due or has_run_ended):
+        if len(self._events) > self._judged_event_count and (is_due or has_run_ended):
             self._judge()
 
     def _judge(self) -> None:
         started_s = self._clock.now_s()
         self._output.update_links(judge_links(self._events))
-        self._judged_events = len(self._events)
+        self._judged_event_count = len(self._events)
 
         # With a share of 1 %, a judgement that took 0.1 s is repeated after 10 s.
         took_s = self._clock.now_s() - started_s

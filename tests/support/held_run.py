@@ -36,7 +36,7 @@ def held_run(folder, *settings):
     threads = [threading.Thread(target=advance), threading.Thread(target=site.serve, args=(0.02,))]
     with run_lock(run.state / "run.lock", clock) as lock:
         lock.record_run_folder(run.folder)
-        buttons.publish_address(run.folder, site.address)
+        buttons.attach_run(run.folder, site.address)
         run.address, run.unlocked_address = (
             site.address,
             (run.state / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE).read_text(),

@@ -10,7 +10,7 @@ from itertools import chain
 
 from lab.backends import provenance
 from lab.clusters.kind.config import main_config
-from lab.live.command_log import without_set_values
+from lab.live.masking import mask_secrets
 from lab.logs.deployment import Deployment
 from lab.logs.destinations.servers import servers_of
 from lab.shippers.advice.syslog_ng import applied_fixes
@@ -92,7 +92,7 @@ class PlannedTest:
         reasons = {scenario.name: scenario.why_not_applicable(deployment) for scenario in scenarios}
         return PlannedShipper(
             name=deployment.name,
-            source=deployment.redact(without_set_values([source])[0]),
+            source=deployment.redact(mask_secrets([source])[0]),
             kind=deployment.kind,
             program=deployment.program,
             digest=deployment.digest,

@@ -13,7 +13,7 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.core.units import parse_size
-from lab.live.command_log import without_set_values
+from lab.live.masking import mask_secrets
 from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.draft import dns_label
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
@@ -152,7 +152,7 @@ class ShipperRequest:
         lines = []
         for options, paths in paths_by_options.items():
             words = ["lab", "shipper", "test", *paths, *options, *self._test_options()]
-            lines.append(shlex.join(without_set_values(words)))
+            lines.append(shlex.join(mask_secrets(words)))
         return "\n".join(lines)
 
     def _test_options(self) -> Iterator[str]:

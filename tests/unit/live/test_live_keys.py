@@ -12,7 +12,7 @@ def called() -> list[str]:
 
 @pytest.fixture
 def keys(called: list[str]) -> KeyHandler:
-    keys = KeyHandler(abort=lambda: called.append("abort"))
+    keys = KeyHandler(on_abort=lambda: called.append("abort"))
     keys.note_keyboard_available()
     return keys
 
@@ -33,7 +33,7 @@ def test_help_is_left_by_any_key_which_does_nothing_else(
 
 
 def test_a_watcher_can_leave_and_cannot_abort(called: list[str]) -> None:
-    watcher = KeyHandler(leave=lambda: called.append("left"))
+    watcher = KeyHandler(on_quit=lambda: called.append("left"))
     watcher.note_keyboard_available()
     for key in "ayq":
         watcher.press(key)
@@ -41,7 +41,7 @@ def test_a_watcher_can_leave_and_cannot_abort(called: list[str]) -> None:
 
 
 def test_without_a_keyboard_and_after_the_run_no_key_is_offered(keys: KeyHandler) -> None:
-    assert KeyHandler(abort=lambda: None).bottom_line() == ""
+    assert KeyHandler(on_abort=lambda: None).bottom_line() == ""
     keys.press("p")
     keys.note_run_ended()
     assert (keys.bottom_line(), keys.paused) == ("", False)

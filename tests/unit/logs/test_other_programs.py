@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.live.command_log import without_set_values
+from lab.live.masking import mask_secrets
 from lab.logs.deployment import BrokerAddress, HttpAddress, ShipperInput
 from lab.logs.plan import plan_lines
 from lab.shippers.planning.request import ShipperRequest
@@ -193,7 +193,7 @@ def test_login_in_the_option_reaches_no_command(option):
     source = ShipperInput(path="agent.yaml", destination=[option])
     for text in (
         ShipperRequest([source]).command(),
-        *without_set_values([f"--destination={option}"]),
+        *mask_secrets([f"--destination={option}"]),
     ):
         assert (
             "--destination" in text,
