@@ -71,6 +71,11 @@ class ChildProcess:
         return self._child.poll()
 
     @property
+    def has_failed(self) -> bool:
+        """Return whether the program has exited with a code other than 0."""
+        return self.code not in (None, 0)
+
+    @property
     def output(self) -> IO[bytes]:
         """Return the standard output of a program that has no log file. The caller closes it."""
         assert self._child.stdout is not None
@@ -81,9 +86,12 @@ class ChildProcess:
         with self._stdin_lock, contextlib.suppress(OSError, ValueError):
             os.write(self._stdin.fileno(), message)
 
-    def close_stdin_and_wait(self, within_s: float | None) -> None:
-        """Ask the program to exit by closing its standard input, and then `wait`."""
+    def close_stdin(self) -> None:
+        """Ask the program to exit by closing its standard input."""
         self._stdin.close()
+
+    def close_stdin_and_wait(self, within_s: float | None) -> None:
+        self.close_stdin()
         self.wait(within_s)
 
     def wait(self, within_s: float | None) -> None:

@@ -28,7 +28,8 @@ from lab.platform import overlays
 from lab.platform.kube_status import is_pod_ready
 from lab.platform.weights import cpu_weights
 from lab.runner.heal import HEAL_TIMEOUT_S
-from lab.workload.locust import LoadSettings, LocalLoadGenerator
+from lab.workload.locust import LocalLoadGenerator
+from lab.workload.settings import LoadSettings
 from tests.cluster.command import (
     DEADLINE_S,
     SMALL_EXPERIMENT,

@@ -31,7 +31,7 @@ from lab.platform.wait import wait_until
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.sizing import measure
 from lab.workload import in_pods
-from lab.workload.locust import LoadSettings
+from lab.workload.settings import LoadSettings
 
 SKIPPED_PROBES = (
     "container_list",  # It needs `nodes/proxy`, which allows commands in every pod.
@@ -101,7 +101,7 @@ class ExistingWorld:
         """Return a load generator that runs Locust in pods, and writes its log into `folder`."""
         workload = self._experiment.workload
         settings = LoadSettings.for_workload(workload, folder, self.cluster.clock.utc().timestamp())
-        settings = replace(settings, host=in_pods.APP_URLS[workload.through])
+        settings = replace(settings, app_url=in_pods.APP_URLS[workload.through])
 
         start_in_pod = partial(start_with_heartbeat, self.cluster.context)
         return in_pods.LoadInPods(settings, self._ready_locust_pods, start_in_pod)

@@ -36,7 +36,8 @@ from lab.runner.injection import undo_commands
 from lab.runner.injector import WATCHDOG_GRACE_S
 from lab.runner.timeline import BacklogStep, TimelineStep, timeline, timeline_end_s
 from lab.sizing.corrections import needs_calibration
-from lab.workload.locust import LoadSettings, locust_argv, locust_environment
+from lab.workload.locust import locust_argv
+from lab.workload.settings import LoadSettings, locust_environment
 
 EXAMPLE_RUN_FOLDER = Path("runs/UTC-NAME")
 
@@ -300,7 +301,7 @@ def _load_command_line(
     environment = locust_environment(settings, duration_s)
     variables = [f"{name}={shlex.quote(value)}" for name, value in environment.items()]
 
-    _, script, *arguments = locust_argv(profile, settings.host)
+    _, script, *arguments = locust_argv(profile, settings.app_url)
     command = shlex.join(["python", script.removeprefix(f"{paths.project()}/"), *arguments])
     return _Detail("    " + " ".join([*variables, command]))
 

@@ -51,7 +51,8 @@ from lab.probes.nodes import core_wait_probe, idle_cpu_probe
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
 from lab.sizing.node_sizing import NodeSizing
-from lab.workload.locust import LoadSettings, LocalLoadGenerator
+from lab.workload.locust import LocalLoadGenerator
+from lab.workload.settings import LoadSettings
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 """The history records the versions of these Python packages."""

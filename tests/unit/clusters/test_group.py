@@ -17,7 +17,7 @@ from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key, iter_settings
 from lab.platform.overlays import Overlay
 from lab.probes.cluster_group import AnswerWatch
-from lab.workload.locust import LoadSettings
+from lab.workload.settings import LoadSettings
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeProgress
 
@@ -88,7 +88,7 @@ def test_caps_and_load_reach_all_clusters_with_pods(docker, experiment, further_
         len(
             LoadSettings.for_workload(
                 experiment.workload, tmp_path, 0, group.endpoints
-            ).further_hosts
+            ).further_app_urls
         )
         == further_hosts
     )

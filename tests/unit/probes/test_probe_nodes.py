@@ -14,7 +14,8 @@ from lab.probes.nodes import CpuProbe
 from lab.probes.pods import PodWatch
 from lab.probes.polling import FIRST_READING
 from lab.probes.stolen import StealTimeProbe
-from lab.workload.locust import LoadSettings, locust_argv, watchers_argv
+from lab.workload.locust import locust_argv, watchers_argv
+from lab.workload.settings import LoadSettings
 from tests.support.fakes import silent
 
 LONG_AGO, JUST_NOW = "2019-01-15T00:01:00Z", "2019-01-15T00:01:38.500000Z"

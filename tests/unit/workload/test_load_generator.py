@@ -18,7 +18,8 @@ from lab.adapters.clock import SystemClock
 from lab.core.errors import Unavailable
 from lab.core.paths import project
 from lab.workload import locust
-from lab.workload.locust import LoadSettings, LocalLoadGenerator
+from lab.workload.locust import LocalLoadGenerator
+from lab.workload.settings import LoadSettings
 from tests.support.fakes import assert_even, eventually, has_ended
 
 pytestmark = pytest.mark.slow
@@ -78,7 +79,7 @@ def start(tmp_path, server, request):
                 12.5,
                 f"http://127.0.0.1:{port}",
                 blocking_queries=watches,
-                consul=consul,
+                consul_address=consul,
                 service_count=workloads,
             )
         )
@@ -154,7 +155,7 @@ def test_a_host_that_hangs_does_not_take_the_requests_of_a_further_host(tmp_path
             f"http://127.0.0.1:{port}" for port in (silent.getsockname()[1], server.server_port)
         )
         load = LocalLoadGenerator(
-            LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_hosts=(answering,))
+            LoadSettings(tmp_path / "locust.csv", 20, 0, 0, hanging, further_app_urls=(answering,))
         )
         request.addfinalizer(load.stop)
         load.start("steady", 120)
@@ -241,7 +242,7 @@ def test_watchers_that_start_before_locust_keep_their_number_of_queries(server, 
             0,
             f"http://{address}",
             blocking_queries=20,
-            consul=address,
+            consul_address=address,
         )
     )
     request.addfinalizer(load.stop)
@@ -261,7 +262,7 @@ def test_watchers_in_a_pod_open_all_queries_without_a_limit_from_the_lab(server,
         0,
         0,
         blocking_queries=20,
-        consul=f"127.0.0.1:{server.server_port}",
+        consul_address=f"127.0.0.1:{server.server_port}",
     )
     python, *watchers = locust.watchers_argv(settings)
     program = ChildProcess(
@@ -305,7 +306,7 @@ def test_load_processes_exit_when_the_lab_is_killed(tmp_path, server):
 import pathlib
 from lab.workload import locust
 address = "127.0.0.1:{server.server_port}"
-settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, blocking_queries=2000, consul=address)
+settings = locust.LoadSettings(pathlib.Path("{tmp_path}/locust.csv"), 10, 0, 0, "http://" + address, blocking_queries=2000, consul_address=address)
 load = locust.LocalLoadGenerator(settings)
 load.start("steady", 120)
 input()

@@ -13,7 +13,7 @@ import pytest
 from lab.adapters.child_process import ChildProcess
 from lab.core.paths import project
 from lab.workload.in_pods import LoadInPods
-from lab.workload.locust import LoadSettings
+from lab.workload.settings import LoadSettings
 from tests.support.fakes import assert_even
 
 pytestmark = pytest.mark.slow

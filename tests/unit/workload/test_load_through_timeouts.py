@@ -17,7 +17,8 @@ from lab.adapters.child_process import ChildProcess
 from lab.core.paths import project
 from lab.workload import locust
 from lab.workload.in_pods import LoadInPods
-from lab.workload.locust import LoadSettings, LocalLoadGenerator
+from lab.workload.locust import LocalLoadGenerator
+from lab.workload.settings import LoadSettings
 from tests.support.fakes import eventually
 
 pytestmark = pytest.mark.slow
@@ -101,7 +102,7 @@ def on_the_host(folder, apps):
     further_hosts = tuple(app.url for app in apps[1:])
     return LocalLoadGenerator(
         LoadSettings(
-            folder / "requests.csv", RATE_PER_S, 0, 0, apps[0].url, further_hosts=further_hosts
+            folder / "requests.csv", RATE_PER_S, 0, 0, apps[0].url, further_app_urls=further_hosts
         )
     )
 

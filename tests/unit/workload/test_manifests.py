@@ -8,7 +8,7 @@ from lab.clusters.kind.config import main_config
 from lab.experiments.model import Workload
 from lab.logs.objects import COLLECTOR_NAME
 from lab.platform import overlays
-from lab.workload.locust import LoadSettings
+from lab.workload.settings import LoadSettings
 
 MANIFESTS = Path(__file__).parents[3] / "manifests"
 FOLDERS = [MANIFESTS / name for name in ("core", "workload")]
@@ -208,9 +208,9 @@ def test_the_load_goes_to_the_node_ports_of_its_services():
     )
     assert balanced.blocking_queries == 30
     for address, service in {
-        direct.host: "app-service",
-        balanced.host: "balancer-external",
-        direct.consul: "consul-external",
+        direct.app_url: "app-service",
+        balanced.app_url: "balancer-external",
+        direct.consul_address: "consul-external",
     }.items():
         assert (
             ports[int(address.rpartition(":")[2])]
