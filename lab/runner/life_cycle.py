@@ -31,6 +31,10 @@ Status = Literal["completed", "aborted", "interrupted"]
 CleanUp = Callable[[Status], Sequence[str] | None]
 T = TypeVar("T")
 
+# An error gets one of these endings before the final heal, and loses it if that heal fails.
+_ALL_HEALED = "; all faults are healed"
+_HEALED_LATE = "; it was healed late"
+
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
@@ -92,7 +96,8 @@ class _Ending:
         if earlier is None:
             self.error = later
         elif isinstance(later, NotHealed):  # This error decides the exit code and the advice.
-            cause = f"{later.cause}; before that, {_describe_error(earlier)}"
+            before = _describe_error(earlier).replace(_ALL_HEALED, "").replace(_HEALED_LATE, "")
+            cause = f"{later.cause}; before that, {before}"
             self.error = NotHealed(later.tried, cause, later.next_step)
         else:
             self.error = copy(earlier)
@@ -242,7 +247,7 @@ class LifeCycle:
 def _as_lab_error(error: BaseException) -> LabError:
     """Turn what ended a run into an error for the user, assuming that the final heal succeeds."""
     if isinstance(error, NotHealed):  # A heal failed during the run, and the final heal repeats it.
-        cause = f"{error.cause}; it was healed late"
+        cause = error.cause + _HEALED_LATE
         aborted = Aborted("heal a fault on time", cause, "run it again")
     elif isinstance(error, LabError):
         return error
@@ -251,7 +256,7 @@ def _as_lab_error(error: BaseException) -> LabError:
         aborted = Aborted("finish the run", cause, "lab doctor; then run again")
     else:
         source = str(error) if isinstance(error, Interrupted) else type(error).__name__
-        cause = f"interrupted by {source}; all faults are healed"
+        cause = f"interrupted by {source}{_ALL_HEALED}"
         aborted = Aborted("finish the run", cause, "run it again")
 
     aborted.__cause__ = error

@@ -260,6 +260,20 @@ def test_a_fault_that_cannot_be_healed_ends_with_exit_5_and_stays_open(harness: 
     assert [entry.fault for entry in harness.ledger.open_entries()] == ["pause-broker"]
 
 
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_the_error_of_a_failed_heal_does_not_also_say_that_it_succeeded(harness, is_interrupted):
+    harness.world.agent.stuck = True
+    if is_interrupted:
+        harness.at("fault", press_ctrl_c, change="witnessed")
+
+    outcome = harness.run()
+
+    assert isinstance(outcome.error, NotHealed)
+    assert ("SIGINT" if is_interrupted else "on time") in outcome.reason
+    assert "all faults are healed" not in outcome.reason
+    assert "healed late" not in outcome.reason
+
+
 def test_a_late_heal_aborts_with_exit_4_instead_of_5(harness: Harness) -> None:
     """Exit code 5 would tell the user to heal a healed fault, and would stop a sweep."""
     harness.world.agent.stuck = True
