@@ -63,17 +63,18 @@ def _secure_folder(folder: Path) -> None:
     """Check that this user owns the folder, and let nobody else write to it.
 
     The lab trusts the credentials and the open faults in this folder, and any user could have
-    created it in /var/tmp. A symbolic link is refused too.
+    created it in /var/tmp.
     """
     status = folder.lstat()
-    is_own_folder = status.st_uid == os.geteuid() and stat.S_ISDIR(status.st_mode)
-    if not is_own_folder:
+    if status.st_uid != os.geteuid():
         raise Refused(
             f"use the folder {folder}",
             f"it belongs to the user with the id {status.st_uid}",
             f"run the lab as that user: sudo -u '#{status.st_uid}' lab ...; "
             f"or, if that user does not use it: sudo rm -r {folder}",
         )
+    if not stat.S_ISDIR(status.st_mode):
+        raise Refused(f"use the folder {folder}", "it is a symbolic link or a file", f"rm {folder}")
 
     writable_by_others = stat.S_IWGRP | stat.S_IWOTH
     folder.chmod(stat.S_IMODE(status.st_mode) & ~writable_by_others)

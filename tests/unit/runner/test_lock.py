@@ -117,7 +117,7 @@ def test_a_folder_that_another_user_has_made_is_refused_and_left_alone(path: Pat
 def test_a_symlink_as_state_folder_is_refused(path: Path, tmp_path: Path) -> None:
     (tmp_path / "elsewhere").mkdir()
     path.parent.symlink_to(tmp_path / "elsewhere")
-    with pytest.raises(Refused), run_lock(path, FakeClock()):
+    with pytest.raises(Refused, match="a symbolic link"), run_lock(path, FakeClock()):
         pass
 
 
