@@ -1,95 +1,65 @@
 """Counts the log lines that have arrived from a shipper, without any help from the shipper.
 
 Every line of the lab's pods has an id such as `line:app-1:42:`, with its pod and sequence number.
-`LineArrivals` searches the raw bytes of the records for these ids, so the shipper's format does
-not matter. `lab.logs.follower` feeds it from the shippers' Kafka topics.
+Whoever reads the shipper's destination, such as a Kafka topic, passes the records to
+`LineArrivals`, which notes the ids in them. A *gap* is a missing line below a pod's highest number.
 """
 
-import re
 from collections import Counter, defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import groupby
 
 from lab.adapters.kafka_topic import Batch, Cursor, Partition
-
-LINE_ID_PATTERN = re.compile(rb"line:([a-z0-9.-]{1,253}):([0-9]{1,9}):")
-"""The message of each line starts with its pod and sequence number (images/workload/app.py).
-
-JSON, MessagePack and protobuf all store these characters unchanged, at any depth and in any order
-of fields.
-"""
-LINE_START_PATTERN = re.compile(rb'\{"pod": "([a-z0-9.-]{1,253})", "seq": ([0-9]{1,9}), "at": ')
-"""A logger that drops the message can still be counted if it keeps the start of the line."""
-
-# The lines of a shipper test (scenarios/writer.py) group their digits, as in `line:app-1:12_345:`.
-_GROUPED_NUMBER = rb"([0-9]{1,9}(?:_[0-9]{3}){0,2})"
-_GROUPED_ID = rb"line:([a-z0-9.-]{1,253}):" + _GROUPED_NUMBER + b":"
-SIZED_LINE_PATTERN = re.compile(_GROUPED_ID + b"(?:" + _GROUPED_NUMBER + rb":([a-z ,]*\.)?)?")
-"""In a shipper test, the id is followed by the length of the remaining text, which ends with a full
-stop: `line:app-1:42:8:one two.`"""
-JOINED_LINE_PATTERN = re.compile(
-    rb'"\}(?:\\{1,4}[nr]|\s){0,4}'  # The previous line ends.
-    rb"(?:[0-9][0-9TZ:.+-]{18,40} stdout F )?"  # The container runtime's prefix may follow.
-    rb'\{\\{0,7}"level[^{}]{20,90}?' + _GROUPED_ID
-)
-"""A joined line directly follows another in one text, with or without JSON's escapes."""
+from lab.logs.line_ids import Line, find_joined_lines, find_lines, find_sized_lines
 
 UNREADABLE_SAMPLE_BYTES = 400
 UNCOUNTED_LINES_MAX = 1_000_000
-"""An id further beyond a pod's last count is false: pods write at most 50,000 lines a second."""
+"""An id further beyond a pod's last count is false. A pod writes at most 50,000 lines a second, so
+this allows for a count that is 20 s old."""
 UNEXPECTED_IDS_MAX = 200_000
 """Ids of unknown pods are kept, because a new pod's lines can arrive before `expect` names it."""
 
 MISSING = 0
 ARRIVED = 1
 
-Checkpoint = tuple[float, Mapping[str, int]]
-"""A checkpoint is a time in seconds, and the number of lines that each pod had written by then."""
-_Line = tuple[bytes, bytes, bool]
-"""A line is `(pod, number, is_whole)`. It is a plain tuple, because there can be millions."""
-
 
 class LineArrivals:
     """Tracks which lines of each pod have arrived from one shipper, with one byte per line.
 
     Only the pods that `expect` has named are counted, so a text that merely looks like a line's id
-    changes nothing.
+    changes nothing. Only one thread at a time may call `expect` and `add`. Others may call
+    `counted_lines` and `unread_lines` meanwhile.
 
     Args:
         now_s: the time at which the count begins.
-        sized: whether the lines state their length, so that a cut line can be recognised.
-
-    Attributes:
-        seen: for each pod, `ARRIVED` or `MISSING` at each sequence number up to the highest. Index
-            0 is unused and always `ARRIVED`, so the bytes 1, 1, 0, 1 mean that line 2 is missing.
-        distinct: the number of different lines of each pod.
-        repeated: the number of each pod's lines that arrived again.
-        cut: the sequence numbers of each pod's lines that have only arrived in part.
-        joined: the sequence numbers of each pod's lines that arrived appended to another line, as
-            under a multiline rule.
-        cursors: the position in each partition.
-        unreadable: the start of the latest batch without any line of the app.
-        first_rejection: the first error that the server has answered, if the lab sees its answers.
-        senders: the nodes that sent each pod's lines, or None if the server does not tell (Kafka).
-        arrived_s: when a new line last arrived.
-        gaps_changed_s: when the number of missing lines below the highest last changed.
+        sized: whether each line includes its length, so that a cut line can be recognised.
     """
 
     def __init__(self, now_s: float = 0.0, *, sized: bool = False) -> None:
+        # For each pod, `ARRIVED` or `MISSING` at each sequence number up to the highest. Index 0
+        # is unused and always `ARRIVED`, so the bytes 1, 1, 0, 1 mean that line 2 is missing.
         self.seen: dict[str, bytearray] = {}
+
+        # By pod: how many different lines arrived, and how many arrived again.
         self.distinct: Counter[str] = Counter()
         self.repeated: Counter[str] = Counter()
+
+        # By pod: the lines that arrived only in part, and those appended to another line.
         self.cut: defaultdict[str, set[int]] = defaultdict(set)
         self.joined: defaultdict[str, set[int]] = defaultdict(set)
+
+        self.arrived_s = now_s  # When a new line last arrived.
+        self.gaps_changed_s = now_s  # When the number of gaps last changed.
+        self.unreadable = b""  # The start of the latest batch that had no id.
+
+        # The reader of the destination sets these: the first for Kafka, the others for HTTP.
         self.cursors: dict[Partition, Cursor] = {}
-        self.unreadable = b""
-        self.first_rejection = ""
-        self.senders: Mapping[str, Sequence[str]] | None = None
-        self.arrived_s = self.gaps_changed_s = now_s
+        self.first_rejection = ""  # The first error that the server has answered.
+        self.senders: Mapping[str, Sequence[str]] | None = None  # The sending nodes, by pod.
 
         self._sized = sized
-        self._written: dict[bytes, int] = {}
-        self._unexpected: deque[_Line] = deque(maxlen=UNEXPECTED_IDS_MAX)
+        self._line_count_by_pod: dict[bytes, int] = {}
+        self._unexpected: deque[Line] = deque(maxlen=UNEXPECTED_IDS_MAX)
 
     @property
     def duplicates(self) -> int:
@@ -125,68 +95,67 @@ class LineArrivals:
 
     def expect(self, written: Mapping[str, int], now_s: float) -> None:
         """Note how many lines each pod has written, and count what has arrived from new pods."""
-        pods_before = len(self._written)
-        self._written |= {pod.encode(): lines for pod, lines in written.items()}
+        pods_before = len(self._line_count_by_pod)
+        self._line_count_by_pod |= {pod.encode(): lines for pod, lines in written.items()}
 
-        if len(self._written) > pods_before and self._unexpected:
+        if len(self._line_count_by_pod) > pods_before and self._unexpected:
             waiting = list(self._unexpected)
             self._unexpected.clear()
             self._count(waiting, now_s)
 
     def add(self, batches: Iterable[Batch], now_s: float) -> None:
-        lines = [line for batch in batches for line in self._find_lines(batch)]
+        lines = []
+        for batch in batches:
+            if self._sized:
+                in_batch = find_sized_lines(batch.payload)
+                self._note_joined_lines(batch.payload)
+            else:
+                in_batch = find_lines(batch.payload, known_pods=self._line_count_by_pod)
+
+            if batch.records and not in_batch:
+                self.unreadable = batch.payload[:UNREADABLE_SAMPLE_BYTES]
+            lines += self._without_copies(in_batch, batch.records)
+
         if lines:
             self._count(lines, now_s)
 
-    def _find_lines(self, batch: Batch) -> list[_Line]:
-        if self._sized:
-            lines = _find_sized_lines(batch.payload)
-            self._note_joined_lines(batch.payload)
-        else:
-            lines = self._find_unsized_lines(batch.payload)
-
-        if batch.records and not lines:
-            self.unreadable = batch.payload[:UNREADABLE_SAMPLE_BYTES]
-        if len(lines) <= batch.records:
+    def _without_copies(self, lines: list[Line], records: int) -> list[Line]:
+        """Count a line once if its record has it both raw and parsed, which is no duplicate."""
+        if len(lines) <= records:
             return lines
 
-        expected: list[_Line] = []
-        unexpected: list[_Line] = []
+        # Ids of unknown pods may be mere text. They are kept apart, so that they neither separate
+        # two copies nor make a real duplicate look like a copy.
+        known: list[Line] = []
+        unknown: list[Line] = []
         for line in lines:
             pod, _, _ = line
-            if pod in self._written:
-                expected.append(line)
+            if pod in self._line_count_by_pod:
+                known.append(line)
             else:
-                unexpected.append(line)
-        return _merge_copies(expected, batch.records) + _merge_copies(unexpected, batch.records)
-
-    def _find_unsized_lines(self, payload: bytes) -> list[_Line]:
-        """Find the lines by their ids or, if no id names an expected pod, by their starts."""
-        ids = LINE_ID_PATTERN.findall(payload)
-        if not any(pod in self._written for pod, _ in ids):
-            ids = LINE_START_PATTERN.findall(payload) or ids
-        return [(pod, number, True) for pod, number in ids]
+                unknown.append(line)
+        return _merge_neighbours(known, records) + _merge_neighbours(unknown, records)
 
     def _note_joined_lines(self, payload: bytes) -> None:
-        for pod, number in JOINED_LINE_PATTERN.findall(payload):
-            if pod in self._written:
-                self.joined[pod.decode()].add(int(number))
+        for pod, number in find_joined_lines(payload):
+            if pod in self._line_count_by_pod:
+                self.joined[pod.decode()].add(number)
 
-    def _count(self, lines: Iterable[_Line], now_s: float) -> None:
+    def _count(self, lines: Iterable[Line], now_s: float) -> None:
         lines_before = self.distinct.total()
         gaps_before = self._count_gaps()
 
         by_pod: defaultdict[bytes, list[tuple[int, bool]]] = defaultdict(list)
         for pod, number, is_whole in lines:
-            if pod in self._written:
-                by_pod[pod].append((int(number), is_whole))
+            if pod in self._line_count_by_pod:
+                by_pod[pod].append((number, is_whole))
             else:
                 self._unexpected.append((pod, number, is_whole))
 
         for pod, arrived in by_pod.items():
-            highest_known = max(self._written[pod], self.highest_number(pod.decode()))
+            highest_known = max(self._line_count_by_pod[pod], self.highest_number(pod.decode()))
             number_max = highest_known + UNCOUNTED_LINES_MAX
-            plausible = [line for line in arrived if 0 < line[0] <= number_max]
+            plausible = [(number, whole) for number, whole in arrived if 0 < number <= number_max]
             if plausible:
                 self._mark_arrived(pod.decode(), plausible)
 
@@ -199,8 +168,9 @@ class LineArrivals:
         """Record the arrival of a pod's lines, each given as `(number, is_whole)`."""
         seen = self.seen.setdefault(pod, bytearray([ARRIVED]))
         cut = self.cut[pod]
-        highest, _ = max(lines)
-        seen += bytes([MISSING]) * (highest - self.highest_number(pod))
+        added_numbers = max(number for number, _ in lines) - self.highest_number(pod)
+        if added_numbers > 0:
+            seen.extend(bytes([MISSING]) * added_numbers)
 
         new_lines = 0
         for number, is_whole in lines:
@@ -219,19 +189,8 @@ class LineArrivals:
         return sum(map(self.highest_number, self.seen)) - self.distinct.total()
 
 
-def _find_sized_lines(payload: bytes) -> list[_Line]:
-    """Find the lines of a shipper test. A line is whole if its text has the stated length."""
-    return [
-        (pod, number, bool(size) and len(text) == int(size))
-        for pod, number, size, text in SIZED_LINE_PATTERN.findall(payload)
-    ]
-
-
-def _merge_copies(lines: list[_Line], records: int) -> list[_Line]:
-    """Merge equal neighbours if there are more lines than records.
-
-    A record may have its line both raw and parsed, which is no duplicate.
-    """
+def _merge_neighbours(lines: list[Line], records: int) -> list[Line]:
+    """Merge adjacent lines with the same id, but only if there are more lines than records."""
     if len(lines) <= records:
         return lines
 

@@ -1,7 +1,8 @@
 """Finds the shippers' containers in pods, reads their logs, and explains why one does not start.
 
 A *stock* shipper comes with the lab, and runs in the app's pods or in the lab's DaemonSet. A
-*deployment* is a user's shipper with pods of its own, whose logs may contain secrets.
+*deployment* is a user's shipper with pods of its own, whose logs may contain secrets; it is not
+the Kubernetes kind of that name.
 """
 
 import re
@@ -19,6 +20,8 @@ from lab.logs.table import DEFAULT_SHIPPER
 SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
 LOG_TAIL_LINES = 12
+_ALL_NAMESPACES = ""
+_LOG_INDENT = " " * 11  # This sets a log off from the error message that quotes it.
 _LINE_CHARS_MAX = 500
 _SECRET_LINES_MAX = 100
 """No secret is expected to have more lines. An RSA key of 4096 bits has 52 in PEM."""
@@ -51,6 +54,10 @@ class ShipperContainer:
     restarts: int
     last_exit: Object  # Kubernetes' state `terminated`, or {}.
     waiting: Object  # Kubernetes' state `waiting`, or {}.
+
+    @property
+    def is_down_after_restart(self) -> bool:
+        return self.restarts > 0 and self.id is None
 
 
 def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
@@ -87,7 +94,7 @@ def _shipper_name(container_spec: Object) -> str | None:
 
 
 def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
-    """Check that no shipper in these starting pods lacks its image or has exited twice.
+    """Check that no shipper in these starting pods lacks its image or keeps exiting.
 
     Raises:
         Refused: a shipper does not start; the message has the end of its log.
@@ -98,21 +105,23 @@ def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
             continue
         tried = f"start the shipper {container.shipper}"
 
-        waiting = f"{container.waiting.get('reason')}: {container.waiting.get('message')}"
-        if _IMAGE_IS_MISSING.search(waiting):
-            advice = (
-                "docker pull or docker build the image, so that the lab can copy it, and run again"
-            )
-            raise Refused(tried, waiting, advice)
+        if container.waiting:
+            cause = f"{container.waiting.get('reason')}: {container.waiting.get('message')}"
+            if _IMAGE_IS_MISSING.search(cause):
+                advice = (
+                    "docker pull or docker build the image, so that the lab can copy it, "
+                    "and run again"
+                )
+                raise Refused(tried, cause, advice)
 
-        if container.id is None and container.restarts:
+        if container.is_down_after_restart:
             ending = _describe_exit(container.last_exit, container.last_exit.get("message", ""))
             raise Refused(tried, f"it {ending}", "correct its config or command, and run again")
 
 
 def deployed_pods(kube: Kube) -> list[Object]:
     """Return the pods of all installed deployments."""
-    return kube.pods(OWNER_LABEL, namespace="")
+    return kube.pods(OWNER_LABEL, namespace=_ALL_NAMESPACES)
 
 
 def pods_of(kube: Kube, deployment: Deployment) -> list[Object]:
@@ -146,7 +155,7 @@ def _refuse_crashing_container(
         advice = "correct its image or its references, and run again"
         raise Refused(tried, deployment.redact(cause), advice)
 
-    if not _has_crashed_twice(status):
+    if not _has_crashed_after_restart(status):
         return
 
     last_exit = _last_exit(status)
@@ -158,22 +167,22 @@ def _refuse_crashing_container(
     raise Refused(tried, cause, "correct its config or command, and run again")
 
 
-def _has_crashed_twice(status: Object) -> bool:
+def _has_crashed_after_restart(status: Object) -> bool:
     last_exit = _last_exit(status)
-    if not last_exit or not status.get("restartCount") or "running" in status["state"]:
-        return False
+    was_restarted = bool(status.get("restartCount"))
+    has_exited = bool(last_exit) and "running" not in status["state"]
     is_finished_init_container = status.get("ready") and not last_exit.get("exitCode")
-    return not is_finished_init_container
+    return was_restarted and has_exited and not is_finished_init_container
 
 
-def log_tail(kube: Kube, deployment: Deployment) -> str:
+def quoted_deployment_log(kube: Kube, deployment: Deployment) -> str:
     """Return the end of the first readable log of a deployment, indented and without secrets."""
     workload = deployment.workload
     for pod in pods_of(kube, deployment):
         log = _request_log(kube, workload.namespace, pod["metadata"]["name"], workload.container)
         if log:
-            return indented(deployment.redact(log))
-    return indented("")
+            return quoted_log(deployment.redact(log))
+    return quoted_log("")
 
 
 def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
@@ -183,7 +192,7 @@ def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
     return "\n".join(_last_lines(deployment.redact(log)))
 
 
-def read_log(kube: Kube, container: ShipperContainer) -> str:
+def stock_shipper_log(kube: Kube, container: ShipperContainer) -> str:
     """Return the end of a stock shipper's log, or else the command that prints it."""
     log = _request_log(kube, NAMESPACE, container.pod, container.name)
     if log is not None:
@@ -193,10 +202,10 @@ def read_log(kube: Kube, container: ShipperContainer) -> str:
     return f"(not readable; see {command})"
 
 
-def indented(log: str) -> str:
+def quoted_log(log: str) -> str:
     """Return the last lines of a log, shortened and indented for an error message."""
     lines = _last_lines(log) or ["(nothing)"]
-    return "\n".join(f"           {line}" for line in lines)
+    return "\n".join(_LOG_INDENT + line for line in lines)
 
 
 def _last_lines(log: str) -> list[str]:
@@ -211,7 +220,7 @@ def _last_exit(status: Object) -> Object:
 def _describe_exit(last_exit: Object, log: str) -> str:
     return (
         f"exited with code {last_exit.get('exitCode')} ({last_exit.get('reason')}); "
-        f"its log ends with:\n{indented(log)}"
+        f"its log ends with:\n{quoted_log(log)}"
     )
 
 

@@ -18,7 +18,7 @@ from lab.logs.accounting import (
     without_filtered,
 )
 from lab.logs.follower import TopicFollower
-from lab.logs.table import TOPIC
+from lab.logs.table import TOPIC, Shipper
 from lab.logs.tally import Tally
 
 READ_TIMEOUT_S = 120.0
@@ -29,7 +29,7 @@ longest retry interval is 45 s."""
 LATE_LINES_WAIT_S = 150.0
 """Missing lines are awaited this long, unless an experiment sets `workload.late_lines_s`."""
 IN_FLIGHT_S = 5.0
-"""A logger with a tally gets this long for the lines that were written just before the count."""
+"""The lab's own logger gets this long for the lines that were written just before the count."""
 IN_FLIGHT_LINES = 1000
 """More missing lines than this are a real backlog, which is not waited for."""
 
@@ -38,7 +38,7 @@ IN_FLIGHT_LINES = 1000
 class _ShipperCount:
     name: str
     lines: LineCounts
-    unsent_at_pod_end: int  # `gone_with_pod`, without the lines that the shipper had skipped.
+    unsent_at_pod_end: int  # Lines that the shipper had not reached when their pod was deleted.
     is_silent: bool  # No new line has arrived for `SETTLE_S`.
 
     @property
@@ -55,7 +55,7 @@ def count_acknowledged(
         Unavailable: the topic cannot be read.
     """
     deadline_s = clock.now_s() + IN_FLIGHT_S
-    (arrivals,) = topics.arrivals.values()
+    (arrivals,) = topics.arrivals.values()  # The logger must be the run's only shipper.
     _expect_pods(topics, tallies, running)
 
     while True:
@@ -99,7 +99,11 @@ def count_arrived(
         topics.poll(READ_TIMEOUT_S)
         now_s = clock.now_s()
         waited_s = now_s - begun_s
-        counts = _count_shippers(topics, tallies, list_running(), steady_written, now_s)
+        running = list_running()
+        counts = [
+            _count_shipper(shipper, topics, tallies, running, steady_written, now_s)
+            for shipper in topics.shippers
+        ]
         if _is_wait_over(counts, waited_s, wait_s):
             break
         clock.sleep(1.0)
@@ -124,37 +128,41 @@ def _written_while_steady(topics: TopicFollower, steady_s: float) -> Mapping[str
     return early[-1] if early else {}
 
 
-def _count_shippers(
+def _count_shipper(
+    shipper: Shipper,
     topics: TopicFollower,
     tallies: Mapping[str, Tally],
     running: Collection[str],
     steady_written: Mapping[str, int],
     now_s: float,
-) -> list[_ShipperCount]:
-    counts = []
-    for shipper in topics.shippers:
-        arrivals = topics.arrivals[shipper.name]
-        acks = shipper.topic == TOPIC
-        settled = now_s - arrivals.gaps_changed_s >= SETTLE_S
-        lines = account_for_lines(tallies, arrivals, running, acks=acks, settled=settled)
-        lines = without_filtered(lines, steady_baseline(arrivals, steady_written))
+) -> _ShipperCount:
+    arrivals = topics.arrivals[shipper.name]
+    is_first_shipper = shipper.topic == TOPIC  # Only its acknowledgements can be in the tallies.
+    gaps_are_final = now_s - arrivals.gaps_changed_s >= SETTLE_S
+    lines = account_for_lines(
+        tallies, arrivals, running, acks=is_first_shipper, settled=gaps_are_final
+    )
+    lines = without_filtered(lines, steady_baseline(arrivals, steady_written))
 
-        deleted_pods = [pod for pod in arrivals.seen if pod not in running]
-        skipped = sum(map(arrivals.count_skipped, deleted_pods)) if settled else 0
-        unsent = max(0, lines.gone_with_pod - skipped)
+    # If a deleted pod wrote 5 lines, of which 1 and 3 arrived, then 2 was skipped, and 4 and 5
+    # were still unsent.
+    deleted_pods = [pod for pod in arrivals.seen if pod not in running]
+    skipped = sum(map(arrivals.count_skipped, deleted_pods)) if gaps_are_final else 0
+    unsent = max(0, lines.gone_with_pod - skipped)
 
-        is_silent = now_s - arrivals.arrived_s >= SETTLE_S
-        counts.append(_ShipperCount(shipper.name, lines, unsent, is_silent))
-    return counts
+    is_silent = now_s - arrivals.arrived_s >= SETTLE_S
+    return _ShipperCount(shipper.name, lines, unsent, is_silent)
 
 
 def _is_wait_over(counts: list[_ShipperCount], waited_s: float, wait_s: float) -> bool:
     incomplete = [count for count in counts if count.is_incomplete]
     if not incomplete:
         return True
-    if all(count.is_silent for count in incomplete) and waited_s >= wait_s:
-        return True
-    return waited_s >= max(2 * wait_s, SETTLE_S)
+
+    # A shipper that is still sending gets twice the time, and enough for its gaps to become final.
+    hard_limit_s = max(2 * wait_s, SETTLE_S)
+    are_all_silent = all(count.is_silent for count in incomplete)
+    return waited_s >= (wait_s if are_all_silent else hard_limit_s)
 
 
 def _shipper_row(topics: TopicFollower, count: _ShipperCount, now_s: float) -> dict[str, Any]:

@@ -2,7 +2,10 @@
 
 A user names an input (`ShipperInput`), such as a chart, manifests or a config file.
 `lab.logs.load` turns it into a `Deployment`, and `lab.logs.install` installs that together with
-servers that stand in for the user's brokers and HTTP destinations.
+servers that stand in for the user's brokers and HTTP destinations. A `Deployment` is not the
+Kubernetes kind of that name; it usually holds a DaemonSet.
+
+A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
 """
 
 from collections.abc import Iterable, Mapping
@@ -129,8 +132,8 @@ class Output:
     Args:
         topics: the Kafka topics among which the output chooses for each line. `*` stands for a part
             that is computed at run time.
-        route: a key that is equal for outputs that get the same lines. It is `EVERY_LINE` for an
-            output that gets all lines, and empty if the lines are unknown.
+        route: a key that is equal for outputs that get the same lines, such as Fluent Bit's match
+            `kube.*`. It is `EVERY_LINE` if the output gets all lines, and empty if that is unknown.
         addresses: the servers among which the output chooses, unless it writes to Kafka.
     """
 
@@ -193,7 +196,8 @@ class Deployment:
     metrics_port: int | None = None
     secrets: frozenset[str] = field(default=frozenset(), repr=False)
     components: tuple[str, ...] = ()  # Plugins that the image needs, such as `receivers.filelog`.
-    stand_in_images: Mapping[str, str] = field(default_factory=dict)  # By the replaced image.
+    stand_in_images: Mapping[str, str] = field(default_factory=dict)
+    """This maps an image that is unavailable to the image that runs in its place."""
 
     # The longest delays that the config allows
     discovery_s: float = 0.0  # Until a new log file is noticed.
@@ -218,7 +222,6 @@ class Deployment:
     cannot_start: bool = False  # The official image rejects the config. The first warning says why.
 
     def redact(self, text: str) -> str:
-        """Return the text, such as a shipper's log, without the values of secrets."""
         return redact(text, self.secrets)
 
 

@@ -17,10 +17,12 @@ STANDARD_DEVIATIONS = 4
 LONG_GAP_CHANCE = 1e-6
 """A gap is a loss if a random sampler leaves one as long in less than this share of the counts."""
 SAMPLER_GAPS_MIN = 5
-"""A sampler leaves many gaps, and a fault few. Even keeping 1 line in 200 leaves ten in a test."""
+"""A sampler leaves many gaps, and a fault few. Keeping 1 in 200 of 2,000 lines leaves ten."""
 RATE_LIMIT_TOLERANCE = 0.25
 """A limit may pass this share fewer lines than it states, because it also counts other pods' lines,
 and its windows begin at any time."""
+RATE_LIMIT_GAP_WINDOWS = 2
+"""A limit passes lines again in each window, so a gap that outlasts this many is a loss."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,8 +32,12 @@ class Baseline:
     written: int = 0
     missing: int = 0
 
-    def filtered(self, written: int, missing: int) -> int:
-        """Return how many of the missing lines the sampler explains.
+    @property
+    def drop_share(self) -> float:
+        return self.missing / self.written
+
+    def explained_of_total(self, later_written: int, later_missing: int) -> int:
+        """Return how many of the lines that are missing in a later period the sampler explains.
 
         If the baseline lacks 500 of 1,000 lines, then 500 ± 22 of the next 1,000 should be missing.
         So 550 missing lines are all explained, but of 700 only the expected 500 are.
@@ -39,25 +45,24 @@ class Baseline:
         if not self.missing:
             return 0
 
-        share = self.missing / self.written
-        expected = written * share
+        expected = later_written * self.drop_share
         # The last factor widens the binomial deviation, because the share is itself an estimate.
-        deviation = sqrt(expected * (1 - share) * (1 + written / self.written))
-        if missing <= expected + STANDARD_DEVIATIONS * deviation:
-            return missing
+        deviation = sqrt(expected * (1 - self.drop_share) * (1 + later_written / self.written))
+        if later_missing <= expected + STANDARD_DEVIATIONS * deviation:
+            return later_missing
         return round(expected)
 
-    def gap_lines_max(self, written: int) -> float:
-        """Return the longest gap that the sampler is expected to leave in `written` lines."""
-        if not self.missing or not written:
+    def gap_lines_max(self, lines: int) -> float:
+        """Return the longest gap that the sampler is expected to leave in this many lines."""
+        if not self.missing or not lines:
             return 0.0
         if self.missing >= self.written:
             return inf
 
-        # Solve written * share**length = LONG_GAP_CHANCE for the length.
-        return log(LONG_GAP_CHANCE / written) / log(self.missing / self.written)
+        # Solve lines * drop_share**length = LONG_GAP_CHANCE for the length.
+        return log(LONG_GAP_CHANCE / lines) / log(self.drop_share)
 
-    def sampled_out(self, written: int, gaps: Sequence[int]) -> int:
+    def sampled_out(self, later_written: int, gaps: Sequence[int]) -> int:
         """Return how many lines in gaps of these lengths the sampler explains.
 
         Of a long gap, the sampler explains only its usual share.
@@ -65,11 +70,15 @@ class Baseline:
         if not self.missing:
             return 0
 
-        lines_max = self.gap_lines_max(written)
-        in_long_gaps = sum(gap for gap in gaps if gap > lines_max)
-        of_short_gaps = self.filtered(written - in_long_gaps, sum(gaps) - in_long_gaps)
-        of_long_gaps = int(in_long_gaps * self.missing / self.written)
-        return of_short_gaps + of_long_gaps
+        lines_max = self.gap_lines_max(later_written)
+        missing_in_long_gaps = sum(gap for gap in gaps if gap > lines_max)
+        missing_elsewhere = sum(gaps) - missing_in_long_gaps
+        written_elsewhere = later_written - missing_in_long_gaps
+
+        explained_in_long_gaps = int(missing_in_long_gaps * self.missing / self.written)
+        return explained_in_long_gaps + self.explained_of_total(
+            written_elsewhere, missing_elsewhere
+        )
 
 
 def sampler_baseline(written: int, gaps: Sequence[int]) -> Baseline:
@@ -94,23 +103,27 @@ def rate_limited(
 ) -> int:
     """Return how many lines in gaps of these lengths were written faster than the limit allows.
 
+    If 3,000 lines are written in 10 s under a limit of 100 a second, the excess is 2,000. With the
+    tolerance, up to 2,250 missing lines are all explained. Of more, only the 2,000 are.
+
     Args:
         limit: the config's limit.
         written: the number of lines that were written.
         writing_s: the time in which they were written.
         others_per_s: the rate of the uncounted lines that share the limit.
-        gaps: the lengths of the gaps. A gap that outlasts two of the limit's windows is a loss.
+        gaps: the lengths of the gaps.
     """
     if not written or writing_s <= 0:
         return 0
 
     lines_per_s = written / writing_s
+    # Even a short burst may use the allowance of a whole window.
     allowed_in_total = limit.lines_per_s * max(writing_s, limit.window_s)
     # The counted lines get a part of the limit in proportion to their rate.
     allowed = allowed_in_total * lines_per_s / (lines_per_s + others_per_s)
     excess = max(0.0, written - allowed)
     tolerance = min(excess, RATE_LIMIT_TOLERANCE * allowed)
 
-    gap_lines_max = 2 * limit.window_s * lines_per_s
+    gap_lines_max = RATE_LIMIT_GAP_WINDOWS * limit.window_s * lines_per_s
     missing = sum(gap for gap in gaps if gap <= gap_lines_max)
     return missing if missing <= excess + tolerance else round(excess)

@@ -7,7 +7,8 @@ from collections.abc import Mapping, Sequence
 from lab.adapters.kafka_topic import Cursor, Partition, TopicReader
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
-from lab.logs.arrivals import Checkpoint, LineArrivals
+from lab.logs.accounting import Checkpoint
+from lab.logs.arrivals import LineArrivals
 from lab.logs.table import Shipper
 
 CHECKPOINT_INTERVAL_S = 3.0
@@ -20,8 +21,9 @@ class TopicFollower:
     One thread may poll while others read the counts. The lock only keeps two polls apart.
 
     Args:
-        topics: regular expressions for a shipper's topics, by its name. They replace its `topic`.
-        sized: whether the lines state their length.
+        topic_patterns_by_shipper: regular expressions such as `{"own": ["logs-.*"]}`. A shipper
+            that is not listed is read from its `topic`.
+        sized: whether each line includes its length, so that a cut line can be recognised.
 
     Attributes:
         arrivals: the counts of each shipper, by name.
@@ -33,7 +35,7 @@ class TopicFollower:
         shippers: Sequence[Shipper],
         reader: TopicReader,
         clock: Clock,
-        topics: Mapping[str, Sequence[str]] | None = None,
+        topic_patterns_by_shipper: Mapping[str, Sequence[str]] | None = None,
         *,
         sized: bool = False,
     ) -> None:
@@ -43,19 +45,20 @@ class TopicFollower:
         }
         self.checkpoints: list[Checkpoint] = []
 
-        topics = topics or {}
+        given_patterns = topic_patterns_by_shipper or {}
         self._patterns = {
-            shipper.name: topics.get(shipper.name) or [re.escape(shipper.topic)]
+            shipper.name: given_patterns.get(shipper.name) or [re.escape(shipper.topic)]
             for shipper in shippers
         }
-        self._written: Mapping[str, int] = {}
+        self._line_count_by_pod: Mapping[str, int] = {}
         self._reader = reader
         self._clock = clock
         self._lock = threading.Lock()
 
-    def expect(self, written: Mapping[str, int]) -> None:
+    def expect(self, line_count_by_pod: Mapping[str, int]) -> None:
         """Count these pods' lines from the next poll on, given how many each has written."""
-        self._written = {**self._written, **written}
+        # The mapping is replaced and not updated, because the polling thread may be reading it.
+        self._line_count_by_pod = {**self._line_count_by_pod, **line_count_by_pod}
 
     def partitions(self) -> list[tuple[str, Partition]]:
         """Return the existing partitions that the shippers write to, each with its shipper's name.
@@ -80,10 +83,10 @@ class TopicFollower:
         with self._lock:
             deadline_s = self._clock.now_s() + timeout_s
             for arrivals in self.arrivals.values():
-                arrivals.expect(self._written, self._clock.now_s())
+                arrivals.expect(self._line_count_by_pod, self._clock.now_s())
 
-            end_offsets: dict[Partition, int] = {}
-            while unfinished := self._fetch_each_partition(end_offsets):
+            target_offsets: dict[Partition, int] = {}
+            while unfinished := self._advance_each_partition(target_offsets):
                 if self._clock.now_s() > deadline_s:
                     topic, offset = unfinished[0]
                     raise Unavailable(
@@ -92,34 +95,39 @@ class TopicFollower:
                         "run it again when the machine is less busy",
                     )
 
-    def _fetch_each_partition(self, end_offsets: dict[Partition, int]) -> list[tuple[str, int]]:
-        """Take one turn, and return the topic and offset of each partition that has more to read.
+    def _advance_each_partition(
+        self, target_offsets: dict[Partition, int]
+    ) -> list[tuple[str, int]]:
+        """Fetch once from each partition. Return the topic and offset of those below their target.
 
-        `end_offsets` remembers where each partition ended in its first turn. Finished partitions
-        are fetched too, because a shipper that returns late would otherwise seem later still.
+        A partition's target is its end at its first fetch, and is added to `target_offsets`.
+        Finished partitions are fetched too, because a line's arrival is timed when it is fetched.
         """
         unfinished = []
         for name, partition in self.partitions():
             arrivals = self.arrivals[name]
             cursor = arrivals.cursors.setdefault(partition, Cursor())
-            raw, cursor.end_offset = self._reader.fetch(partition, cursor.offset)
-            arrivals.add(cursor.committed_batches(raw), self._clock.now_s())
+            raw, end_offset = self._reader.fetch(partition, cursor.offset)
+            cursor.end_offset = end_offset
+            target_offsets.setdefault(partition, end_offset)
 
-            if cursor.offset < end_offsets.setdefault(partition, cursor.end_offset):
+            batches = cursor.committed_batches(raw)  # This moves `cursor.offset` past them.
+            arrivals.add(batches, self._clock.now_s())
+            if cursor.offset < target_offsets[partition]:
                 unfinished.append((partition.topic, cursor.offset))
         return unfinished
 
-    def record_checkpoint(self, written: Mapping[str, int]) -> None:
+    def record_checkpoint(self, line_count_by_pod: Mapping[str, int]) -> None:
         """Expect these lines, and add a checkpoint at most every `CHECKPOINT_INTERVAL_S`."""
-        self.expect(written)
+        self.expect(line_count_by_pod)
         if self.checkpoints:
             latest_s, _ = self.checkpoints[-1]
             if self._clock.now_s() - latest_s < CHECKPOINT_INTERVAL_S:
                 return
-        self.checkpoints.append((self._clock.now_s(), written))
+        self.checkpoints.append((self._clock.now_s(), line_count_by_pod))
 
     def count_lines(self) -> int:
-        """Return the lines in all topics, with duplicates and an estimate of the unread ones."""
+        """Return all lines, with duplicates. If polling lags, the unread ones are estimated."""
         return sum(
             arrivals.counted_lines() + arrivals.unread_lines()
             for arrivals in self.arrivals.values()

@@ -2,8 +2,10 @@
 
 A chart may keep its state in a shared folder such as /var/log, which cannot be emptied. So each
 node first records what exists, and later deletes only what is new. The record has three files:
-"absent" lists the paths that did not exist, "folders" the writable folders that did, and "present"
-the entries of those folders.
+
+    absent   the paths that did not exist
+    folders  the writable folders that did
+    present  the entries of those folders
 """
 
 import shlex
@@ -17,63 +19,73 @@ RECORD_FOLDER = "/var/lib/cascade-lab/host-paths"
 TIMEOUT_S = 60.0
 """Deleting a disk buffer of 500 MB takes a few seconds on a busy machine."""
 
-# The node's own programs keep creating files in these folders, so they are never cleaned.
 _SYSTEM_FOLDERS = (
-    "/proc/*|/sys/*|/dev/*|/run/*|/var/log/pods/*|/var/log/containers/*|/var/log/journal/*"
+    "/proc",
+    "/sys",
+    "/dev",
+    "/run",
+    "/var/log/pods",
+    "/var/log/containers",
+    "/var/log/journal",
+    "/var/lib/kubelet",
+    "/var/lib/containerd",
+    "/var/lib/docker",
+    "/var/lib/cascade-lab",
 )
+"""The node's own programs keep creating files here, so no existing folder in these is cleaned."""
+_SYSTEM_CASE_PATTERN = "|".join(f"{folder}/*" for folder in _SYSTEM_FOLDERS)
 
-# This defines `note ACCESS PATH`. Of a missing path, it records the topmost missing folder: for
-# /var/lib/vector/buffer, that may be /var/lib/vector. Of a writable folder, it records the entries.
-_RECORD_SCRIPT = f"""
+_RECORD_SCRIPT = rf"""
 mkdir -p {RECORD_FOLDER}
 cd {RECORD_FOLDER}
 touch absent present folders
-note() {{
+
+record_path() {{
+  access=$1
   path=$(realpath -m -- "$2")
   if [ ! -e "$path" ]; then
+    # Record the topmost missing folder, such as /var/lib/vector for /var/lib/vector/buffer.
     while [ ! -e "$(dirname "$path")" ]; do path=$(dirname "$path"); done
-    printf '%s\\n' "$path" >>absent
-  elif [ "$1" = writable ] && [ -d "$path" ]; then
-    case "$path/" in
-      {_SYSTEM_FOLDERS}) return ;;
-      /var/lib/kubelet/*|/var/lib/containerd/*|/var/lib/docker/*|/var/lib/cascade-lab/*) return ;;
-    esac
+    printf '%s\n' "$path" >>absent
+  elif [ "$access" = writable ] && [ -d "$path" ]; then
+    case "$path/" in {_SYSTEM_CASE_PATTERN}) return ;; esac
     find "$path" -mindepth 1 -maxdepth 1 >>present
-    printf '%s\\n' "$path" >>folders
+    printf '%s\n' "$path" >>folders
   fi
 }}
 """
 
-# The entries of "folders" that are not in "present" are new, and are deleted along with "absent".
-_LIST_ENTRIES = (
-    'while IFS= read -r folder; do find "$folder" -mindepth 1 -maxdepth 1; done <folders'
-)
-_DELETE_NEW_SCRIPT = f"""
+_DELETE_NEW_SCRIPT = rf"""
 cd {RECORD_FOLDER} 2>/dev/null || exit 0
 touch absent present folders
-{_LIST_ENTRIES} | grep -vxFf present >>absent || true
-xargs -r -d '\\n' rm -rf --one-file-system -- <absent
+
+# An entry that is not in "present" did not exist either. grep fails if there is no such entry.
+while IFS= read -r folder; do
+  find "$folder" -mindepth 1 -maxdepth 1
+done <folders | grep --invert-match --line-regexp --fixed-strings --file=present >>absent || true
+
+xargs --no-run-if-empty --delimiter='\n' rm -rf --one-file-system -- <absent
 """
-_UNINSTALL_SCRIPT = f"{_DELETE_NEW_SCRIPT}rm -r {RECORD_FOLDER}"
 
 
 def record_host_paths(
-    nodes: Nodes, names: Sequence[str], deployments: Iterable[Deployment]
+    nodes: Nodes, node_names: Sequence[str], deployments: Iterable[Deployment]
 ) -> None:
     """Record on each node which host paths of the deployments exist, and what they contain."""
     uses = {use for deployment in deployments for use in _host_path_uses(deployment)}
     calls = []
     for access, path in sorted(uses):
         if path.startswith("/") and path.isprintable():  # The record has one path on each line.
-            calls.append(f"note {access} {shlex.quote(path)}")
+            calls.append(f"record_path {access} {shlex.quote(path)}")
 
     script = _RECORD_SCRIPT + "\n".join(calls)
-    in_parallel(names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))
+    in_parallel(node_names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))
 
 
-def remove_new_host_paths(nodes: Nodes, names: Sequence[str]) -> None:
+def delete_new_paths_and_record(nodes: Nodes, node_names: Sequence[str]) -> None:
     """Delete what has appeared at the recorded paths, and the record, if a node has one."""
-    in_parallel(names, lambda node: nodes.shell(node, _UNINSTALL_SCRIPT, timeout_s=TIMEOUT_S))
+    script = f"{_DELETE_NEW_SCRIPT}rm -r {RECORD_FOLDER}"
+    in_parallel(node_names, lambda node: nodes.shell(node, script, timeout_s=TIMEOUT_S))
 
 
 def empty_host_paths(nodes: Nodes, node: str) -> None:

@@ -16,16 +16,16 @@ def check_addresses(
     label: str, outputs: Sequence[Output], brokers: Sequence[BrokerAddress]
 ) -> None:
     """Refuse outputs that expect different servers at one address. `label` names the input."""
-    use_by_endpoint = {_endpoint(broker): "kafka" for broker in brokers}
+    protocol_by_endpoint = {_endpoint(broker): "kafka" for broker in brokers}
     for output in outputs:
         for address in output.addresses:
             endpoint = _endpoint(address)
-            use = f"{output.kind} with {_describe_security(address)}"
-            earlier_use = use_by_endpoint.setdefault(endpoint, use)
-            if earlier_use != use:
+            protocol = f"{output.kind} with {_describe_security(address)}"
+            earlier = protocol_by_endpoint.setdefault(endpoint, protocol)
+            if earlier != protocol:
                 raise Refused(
                     f"use {label}",
-                    f"its outputs use both {earlier_use} and {use} at {endpoint}",
+                    f"its outputs use both {earlier} and {protocol} at {endpoint}",
                     "give all outputs to one address the same protocol and TLS settings, "
                     "or for the test different host names",
                 )
@@ -37,50 +37,52 @@ def _describe_security(address: HttpAddress) -> str:
     return "TLS" if address.tls else "no TLS"
 
 
-def separate_http_outputs(
-    outputs: Sequence[Output], *, share_lines: bool = False
+def merge_http_outputs(
+    outputs: Sequence[Output], *, load_balanced: bool = False
 ) -> tuple[Output, ...]:
-    """Return outputs that can be counted separately, by merging those that share an endpoint.
+    """Merge the outputs that share an endpoint, so that each result can be counted by itself.
 
-    For example, outputs to `a:80`, to `b:80`, and to both become one output. With `share_lines`,
-    the config gives each line to only one output, so all outputs of a kind are merged.
+    For example, outputs to `a:80`, to `b:80`, and to both become one output. If the outputs are
+    `load_balanced`, each line goes to only one of them, so all outputs of a kind are merged.
     """
-    separate: list[Output] = []
+
+    def are_inseparable(first: Output, second: Output) -> bool:
+        take_turns = load_balanced and first.kind == second.kind
+        return take_turns or bool(_endpoints(first) & _endpoints(second))
+
+    merged: list[Output] = []
     for output in outputs:
-        inseparable = []
-        for earlier in separate:
-            takes_turns = share_lines and earlier.kind == output.kind
-            if takes_turns or _endpoints(earlier) & _endpoints(output):
-                inseparable.append(earlier)
-
-        group = [*inseparable, output]
-        addresses = _merged_addresses(group)
-        separate = [earlier for earlier in separate if earlier not in inseparable]
-        separate.append(Output((), merged_route(group), output.kind, addresses))
-    return tuple(separate)
-
-
-def _merged_addresses(outputs: Sequence[Output]) -> tuple[HttpAddress, ...]:
-    """Return one address for each endpoint, without a login if the outputs' logins differ."""
-    merged = []
-    for addresses in _addresses_by_endpoint(outputs).values():
-        kept = addresses[0]
-        for address in addresses:
-            if address.login != kept.login:
-                kept = replace(address, login=None)
-        merged.append(kept)
+        group = [other for other in merged if are_inseparable(other, output)]
+        merged = [other for other in merged if other not in group]
+        merged.append(_merge([*group, output]))
     return tuple(merged)
 
 
+def _merge(outputs: Sequence[Output]) -> Output:
+    """Return one output with each endpoint once, without a login if the outputs' logins differ."""
+    kept = []
+    for addresses in _addresses_by_endpoint(outputs).values():
+        first = addresses[0]
+        kept.append(replace(first, login=None) if _have_different_logins(addresses) else first)
+
+    kind = outputs[-1].kind
+    return Output(topics=(), route=merged_route(outputs), kind=kind, addresses=tuple(kept))
+
+
+def _have_different_logins(addresses: Sequence[HttpAddress]) -> bool:
+    return len({address.login for address in addresses}) > 1
+
+
 def shared_address_sentences(
-    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+    outputs: Sequence[Output], sources_by_route: Mapping[str, Sequence[str]]
 ) -> Iterator[str]:
     """Yield a note for each endpoint where one output can hide another's loss, or logins differ.
 
-    `lines_by_route` tells which outputs get the same lines; see `pairs_with_same_lines`.
+    `sources_by_route` has patterns for the lines of each output's `route`, such as
+    `{"kube.*": ["kube.*"]}`. Outputs whose patterns overlap can get the same line.
     """
     can_hide_loss = set()
-    for first, second in pairs_with_same_lines(outputs, lines_by_route):
+    for first, second in pairs_with_same_lines(outputs, sources_by_route):
         can_hide_loss |= _endpoints(first) & _endpoints(second)
 
     for endpoint, addresses in _addresses_by_endpoint(outputs).items():
@@ -90,7 +92,7 @@ def shared_address_sentences(
                 " If they get the same lines, one hides the other's loss; "
                 "for the test, give them different host names."
             )
-        if len({address.login for address in addresses}) > 1:
+        if _have_different_logins(addresses):
             caveats += " Their logins differ, so the lab demands none."
         if caveats:
             yield f"Several outputs write to {endpoint}, so they are counted together.{caveats}"

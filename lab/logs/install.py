@@ -1,8 +1,9 @@
 """Installs deployments on a kind cluster, and removes them again.
 
 A *deployment* is a user's log shipper. It is installed with the servers that stand in for its
-destinations, and firewall rules that keep it inside the lab. Before anything changes, a *record*
-file lists the objects that will be created. With it, any later process can remove the installation.
+destinations, and firewall rules that keep it inside the lab. A *route* is a host name in its config
+that must lead to such a server, through a Service. Before anything changes, a *record* file lists
+the objects that will be created. With it, any later process can remove the installation.
 """
 
 import copy
@@ -20,11 +21,8 @@ from lab.logs import containers, egress, host_paths
 from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.destinations.http_servers.installer import HttpInstaller
 from lab.logs.destinations.installer import Installer, TargetCluster, is_ready, wait_for_no_problem
-from lab.logs.destinations.kafka.installer import (
-    KafkaInstaller,
-    restart_if_listeners_removed,
-    uses_kafka,
-)
+from lab.logs.destinations.kafka import installer as kafka
+from lab.logs.destinations.kafka.installer import KafkaInstaller, uses_kafka
 from lab.logs.destinations.routes import Route, require_distinct, service_of
 from lab.logs.pod_specs import pod_specs, pod_template
 
@@ -35,6 +33,8 @@ PODS_TIMEOUT_S = 180.0
 REMOVAL_TIMEOUT_S = 120.0
 """Kubernetes needs at least 5 s to delete a namespace, and far longer on a busy machine."""
 
+_GRACE_S = 1
+"""With a grace period of 0, a pod would vanish from the API while it can still write to a node."""
 _BUILT_IN_NAMESPACES = (NAMESPACE, "default", "kube-system", "kube-public", "kube-node-lease")
 
 
@@ -60,14 +60,14 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
                     "change it in one, or compare two tests with lab diff",
                 )
 
-    require_distinct(route for server in _installers(deployments) for route in server.routes)
+    require_distinct(route for installer in _installers(deployments) for route in installer.routes)
 
 
 def install(
     progress: Progress,
     cluster: TargetCluster,
     deployments: Sequence[Deployment],
-    meanwhile: Callable[[], None],
+    load_images: Callable[[], None],
 ) -> None:
     """Install the deployments with empty servers, and wait until their pods are ready.
 
@@ -77,8 +77,8 @@ def install(
         progress: shows the steps.
         cluster: a cluster without an installation, whose core node has the servers' images.
         deployments: the shippers. Without any, only the egress is blocked.
-        meanwhile: runs while the servers start, and must load the shippers' images. It may restart
-            Kafka again.
+        load_images: loads the shippers' images. It runs while the servers start, to save time, and
+            may restart Kafka, which is only awaited afterwards.
 
     Raises:
         Refused: an object exists already or is invalid, or a shipper crashes.
@@ -86,35 +86,38 @@ def install(
         TimedOut: a server or a shipper did not become ready.
     """
     require_compatible(deployments)
-    servers = _installers(deployments)
-    routes = [route for server in servers for route in server.routes]
+    installers = _installers(deployments)
+    routes = [route for installer in installers for route in installer.routes]
     services = [service_of(route, number) for number, route in enumerate(routes)]
 
     with closing(cluster.kube()) as kube:
         api = KubeObjects(kube)
         namespaces = _missing_namespaces(api, deployments)
         _refuse_existing_objects(api, deployments)
-        _write_record(cluster, servers, [*services, *namespaces], deployments)
+        _write_record(cluster, installers, [*services, *namespaces], deployments)
 
         with progress.step("Blocking connections that leave the lab"):
             egress.block_egress(cluster.nodes, _all_nodes(cluster))
         if not deployments:
-            meanwhile()
+            load_images()
             return
 
+        # This must happen before a shipper can write to the nodes.
         host_paths.record_host_paths(cluster.nodes, cluster.app_nodes, deployments)
-        for server in servers:
-            server.start(cluster, kube)
+
+        for installer in installers:
+            installer.start(cluster, kube)
         service_ips = [api.create(service)["spec"]["clusterIP"] for service in services]
+        routes_with_ips = list(zip(routes, service_ips, strict=True))
         for namespace in namespaces:
             api.create(namespace)
+        load_images()
+        for installer in installers:
+            installer.wait_until_ready(progress, cluster, kube)
 
-        meanwhile()
-        for server in servers:
-            server.wait_until_ready(progress, cluster, kube)
-
+        # The shippers start last, all at once, so that each finds its servers ready.
         for deployment in deployments:
-            _create_objects(api, deployment, _ip_by_host(deployment, routes, service_ips))
+            _create_objects(api, deployment, _ip_by_host(deployment, routes_with_ips))
         for deployment in deployments:
             _await_pods(progress, cluster, kube, deployment)
 
@@ -141,7 +144,7 @@ def uninstall(progress: Progress, cluster: TargetCluster) -> None:
             closing(cluster.kube()) as kube,
         ):
             _delete_objects(cluster, kube, names)
-            host_paths.remove_new_host_paths(cluster.nodes, cluster.app_nodes)
+            host_paths.delete_new_paths_and_record(cluster.nodes, cluster.app_nodes)
             egress.unblock_egress(cluster.nodes, _all_nodes(cluster))
     except LabError as error:
         cause = f"{error.failure}: {error.cause}"
@@ -189,12 +192,12 @@ def _refuse_existing_objects(api: KubeObjects, deployments: Sequence[Deployment]
 
 def _write_record(
     cluster: TargetCluster,
-    servers: Sequence[Installer],
+    installers: Sequence[Installer],
     lab_objects: Sequence[Object],
     deployments: Sequence[Deployment],
 ) -> None:
     """List everything that will be created, in that order."""
-    record = [name for server in servers for name in server.object_names]
+    record = [name for installer in installers for name in installer.object_names]
     record += map(ObjectName.of, lab_objects)
     for deployment in deployments:
         record += _object_names(deployment)
@@ -202,11 +205,11 @@ def _write_record(
 
 
 def _ip_by_host(
-    deployment: Deployment, routes: Sequence[Route], service_ips: Sequence[str]
+    deployment: Deployment, routes_with_ips: Sequence[tuple[Route, str]]
 ) -> dict[str, str]:
     """Map each host name in the shipper's config to the lab's Service that stands in for it."""
     ip_by_host = {}
-    for route, ip in zip(routes, service_ips, strict=True):
+    for route, ip in routes_with_ips:
         if route.deployment == deployment.name and not route.is_ip_address:
             ip_by_host[route.host] = ip
     return ip_by_host
@@ -295,7 +298,7 @@ def _await_pods(
         problem = wait_for_no_problem(cluster, find_problem, PODS_TIMEOUT_S)
         if problem:
             warning = _last_warning(kube, deployment)
-            log = containers.log_tail(kube, deployment)
+            log = containers.quoted_deployment_log(kube, deployment)
             raise TimedOut(
                 f"after {PODS_TIMEOUT_S:.0f} s waiting for the shipper {deployment.name}",
                 f"{problem}{warning}; its log ends with:\n{log}",
@@ -308,9 +311,12 @@ def _wanted_pods(cluster: TargetCluster, deployment: Deployment) -> int:
     if workload.kind == "DaemonSet":
         return len(cluster.app_nodes)
 
-    identity = (workload.kind, workload.namespace, workload.name)  # An ObjectName without version.
-    controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == identity)
-    return controller["spec"].get("replicas") or 1
+    wanted = (workload.kind, workload.namespace, workload.name)
+    by_identity = {}
+    for item in deployment.objects:
+        name = ObjectName.of(item)
+        by_identity[name.kind, name.namespace, name.name] = item
+    return by_identity[wanted]["spec"].get("replicas") or 1
 
 
 def _last_warning(kube: Kube, deployment: Deployment) -> str:
@@ -333,7 +339,7 @@ def _last_warning(kube: Kube, deployment: Deployment) -> str:
 
 
 def _delete_objects(cluster: TargetCluster, kube: Kube, names: Sequence[ObjectName]) -> None:
-    """Delete the objects in the reverse order of the record, and wait until they are gone."""
+    """Delete the objects in the reverse order of the record, wait for that, and reset Kafka."""
     api = KubeObjects(kube)
     objects = [name for name in reversed(names) if name.kind != "Namespace"]
     namespaces = [name for name in reversed(names) if name.kind == "Namespace"]
@@ -344,7 +350,7 @@ def _delete_objects(cluster: TargetCluster, kube: Kube, names: Sequence[ObjectNa
         partial(_delete_remaining, api, objects),
         partial(_delete_remaining_pods, kube),
         partial(_delete_remaining, api, namespaces),
-        partial(restart_if_listeners_removed, kube, names),
+        partial(kafka.restart_if_listeners_removed, kube, names),
     )
     for step in steps:
         problem = wait_for_no_problem(cluster, step, REMOVAL_TIMEOUT_S)
@@ -364,10 +370,10 @@ def _delete_remaining_pods(kube: Kube) -> str | None:
     """Delete the shippers' pods. Say how many still exist, or return None if all are gone."""
     pods = containers.deployed_pods(kube)
 
-    # With a grace period of 0, a pod would vanish from the API while it can still write to a node.
-    without_short_grace = [
-        pod for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != 1
+    # Skip the pods that an earlier call has already deleted with the short grace period.
+    to_delete = [
+        pod for pod in pods if pod["metadata"].get("deletionGracePeriodSeconds") != _GRACE_S
     ]
-    for namespace in {pod["metadata"]["namespace"] for pod in without_short_grace}:
-        kube.delete_pods(OWNER_LABEL, grace_s=1, namespace=namespace)
+    for namespace in {pod["metadata"]["namespace"] for pod in to_delete}:
+        kube.delete_pods(OWNER_LABEL, grace_s=_GRACE_S, namespace=namespace)
     return f"{len(pods)} pods remain" if pods else None

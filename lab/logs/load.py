@@ -8,6 +8,7 @@ draft until it can run in the lab. This file calls them in order. None of them n
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
+from typing import TypeVar
 
 from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl as installed_kubectl
@@ -25,8 +26,9 @@ from lab.logs.deployment import (
 )
 from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.settings import LogPath, OtherOutput, Settings
-from lab.logs.http_outputs import separate_http_outputs
-from lab.logs.inputs import pod, selection
+from lab.logs.http_outputs import merge_http_outputs
+from lab.logs.inputs import pod as pod_changes
+from lab.logs.inputs import selection
 from lab.logs.inputs.certificates import supply_certificates
 from lab.logs.inputs.config_checks import NoOutput
 from lab.logs.inputs.container import containers_of
@@ -38,10 +40,10 @@ from lab.logs.inputs.credentials import (
     without_login,
 )
 from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import Draft, containers
+from lab.logs.inputs.draft import Draft
+from lab.logs.inputs.draft import containers as container_specs
 from lab.logs.inputs.found_shipper import FoundShipper
 from lab.logs.inputs.known_losses import known_losses, unmeasured_costs
-from lab.logs.inputs.logs import connect_pod_logs
 from lab.logs.inputs.namespaces import assign_namespaces
 from lab.logs.inputs.permissions import grant_permissions
 from lab.logs.inputs.servers import stand_in_for_brokers, stand_in_for_http_servers
@@ -49,19 +51,22 @@ from lab.logs.inputs.shapes import WORKLOAD_KINDS
 from lab.logs.inputs.shipper import find_shipper
 from lab.logs.inputs.stand_in_values import lab_password
 from lab.logs.inputs.wrappers.renderer import FindProgram
-from lab.logs.inputs.writer_selection import select_writers
-from lab.logs.topics import separate_outputs, shared_topic_sentences, topic_pattern
+from lab.logs.inputs.writer_logs import connect_pod_logs
+from lab.logs.inputs.writer_selection import describe_route_coverage
+from lab.logs.topics import merge_kafka_outputs, shared_topic_sentences, topic_pattern
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
+
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
 class _Adaptation:
-    """Holds the objects as the lab will install them, and what the user must know about them."""
+    """Holds the objects as the lab will install them, and what was learned in adapting them."""
 
     objects: tuple[Object, ...]
     certificate: BrokerCertificate | None
-    coverage: Coverage
-    warnings: list[str]
+    coverage: Coverage  # Which parts of the config the test's lines pass.
+    warnings: list[str]  # All warnings, in the order in which the user sees them.
 
 
 def installed_helm() -> str:
@@ -117,23 +122,24 @@ def adapt_draft(
         adaptation = _adapt_to_lab(draft, shipper, source, writers)
         return _build_deployment(draft, shipper, source, adaptation)
     except Refused as error:
-        raise _redacted_refusal(draft, error) from None
+        explained = _with_typo_hints(draft, error)
+        parts = (explained.tried, explained.cause, explained.next_step)
+        raise Refused(*(redact(part, draft.secrets) for part in parts)) from None
 
 
-def _redacted_refusal(draft: Draft, error: Refused) -> Refused:
-    """Return the error without secrets. If an output is missing, add the keys that may be typos."""
-    cause = error.cause
-    advice = error.next_step
-    hints = []
-    if isinstance(error, NoOutput) and draft.describe_unknown_keys:
-        hints = draft.describe_unknown_keys()
-    if hints:
-        cause = "; ".join([cause, *hints[:3]])
-        advice = (
-            "if the values should set another output, correct the key in the values; "
-            f"otherwise, {advice}"
-        )
-    return Refused(*(redact(text, draft.secrets) for text in (error.tried, cause, advice)))
+def _with_typo_hints(draft: Draft, error: Refused) -> Refused:
+    """If a chart's config lacks an output, add the keys of its values that may be typos."""
+    find_typos = draft.describe_unknown_keys  # Only a chart has this callback.
+    hints = find_typos() if find_typos and isinstance(error, NoOutput) else []
+    if not hints:
+        return error
+
+    cause = "; ".join([error.cause, *hints[:3]])
+    advice = (
+        "if the values should set another output, correct the key in the values; "
+        f"otherwise, {error.next_step}"
+    )
+    return Refused(error.tried, cause, advice)
 
 
 def _set_variables(draft: Draft, source: ShipperInput) -> None:
@@ -141,7 +147,7 @@ def _set_variables(draft: Draft, source: ShipperInput) -> None:
         return
 
     for container in containers_of(draft, *WORKLOAD_KINDS):
-        pod.set_variables(container, source.set_values)
+        pod_changes.set_variables(container, source.set_values)
 
     for entry in source.set_values:
         name = entry.partition("=")[0]
@@ -156,34 +162,54 @@ def _adapt_to_lab(
     settings = shipper.settings
     writers = writers.for_outputs(settings.http_outputs)
 
-    # Route the outputs to the lab's servers.
+    # This comes first, because any later step may raise an error that must not show a secret.
+    _update_secrets(draft, shipper)
+
     settings.untested += shared_topic_sentences(settings.kafka_outputs, settings.lines_by_route)
-    _collect_secrets(shipper)
     stand_in_for_brokers(draft, settings.brokers)
     stand_in_for_http_servers(shipper)
+    init_warnings = _detach_from_production(draft, shipper, source)
 
-    # Make the pod run without the user's cluster.
-    if source.image:
-        draft.substitutions.append(f"The image {source.image} replaces {container.spec['image']}.")
-        container.spec["image"] = source.image
-    servers = "servers" if settings.http_outputs else "Kafka"
-    init_warnings = pod.skip_init_containers(container, source.skip_init_containers, servers)
-    selection.keep_objects_of(draft, container.workload)
-    pod.replace_foreign_volumes(container)
+    # These steps add mounts, variables and files. They can refer to new Secrets and keys, so the
+    # missing objects are supplied last.
     writer_paths = []
-    if shipper.program != OTHER_PROGRAM:
+    if shipper.program != OTHER_PROGRAM:  # The paths of an unparsed config are unknown.
         writer_paths = connect_pod_logs(container, settings, writers)
     shipper.variables.apply()
     certificate = supply_certificates(container, settings)
-    pod.supply_missing_objects(container)
+    pod_changes.supply_missing_objects(container)
+
     permission_warnings = grant_permissions(container)
-    pod.place_on_app_nodes(container)
+    pod_changes.prepare_for_app_nodes(container)
     objects = selection.installable_objects(draft)
 
     coverage = _coverage_of(shipper, writer_paths, writers)
-    warnings = [*coverage.warnings, *draft.warnings, *permission_warnings]
-    warnings += [*settings.warnings, *init_warnings, *known_losses(shipper)]
+    warnings = [
+        *settings.start_failures,
+        *coverage.warnings,
+        *draft.warnings,
+        *permission_warnings,
+        *settings.warnings,
+        *init_warnings,
+        *known_losses(shipper),
+        *map(_other_output_warning, settings.other_outputs),
+    ]
     return _Adaptation(objects, certificate, coverage, warnings)
+
+
+def _detach_from_production(draft: Draft, shipper: FoundShipper, source: ShipperInput) -> list[str]:
+    """Replace or remove what needs the user's cluster. Return warnings about init containers."""
+    container = shipper.container
+    if source.image:
+        draft.substitutions.append(f"The image {source.image} replaces {container.spec['image']}.")
+        container.spec["image"] = source.image
+
+    # Init containers go first, so that the Secrets which only they read are left out too.
+    servers = "servers" if shipper.settings.http_outputs else "Kafka"
+    warnings = pod_changes.skip_init_containers(container, source.skip_init_containers, servers)
+    selection.keep_objects_of(draft, container.workload)
+    pod_changes.replace_foreign_volumes(container)
+    return warnings
 
 
 def _coverage_of(
@@ -193,14 +219,14 @@ def _coverage_of(
     settings = shipper.settings
     coverage = judge_inputs(shipper.container, settings.log_paths, writer_paths, writers)
 
-    if shipper.program == OTHER_PROGRAM:
-        of_filters = select_writers(relabeling_routes(shipper.files), writers)
-    else:
-        of_filters = select_writers([settings.pod_rules], writers)
+    # An unparsed config has no known filters, but its relabeling rules can be found in its text.
+    is_parsed = shipper.program != OTHER_PROGRAM
+    routes = [settings.pod_rules] if is_parsed else relabeling_routes(shipper.files)
+    route_coverage = describe_route_coverage(routes, writers)
 
-    coverage.untested += [*of_filters.untested, *settings.untested, *unmeasured_costs(shipper)]
-    coverage.warnings += of_filters.warnings
-    coverage.options += of_filters.options
+    coverage.untested += [*route_coverage.untested, *settings.untested, *unmeasured_costs(shipper)]
+    coverage.warnings += route_coverage.warnings
+    coverage.options += route_coverage.options
     return coverage
 
 
@@ -216,13 +242,14 @@ def _build_deployment(
         container=container.spec["name"],
         selector={OWNER_LABEL: draft.name},
     )
-    images = [spec["image"] for spec in (container.spec, *containers(container.pod))]
-    topics = list(dict.fromkeys(settings.topics))
-    output_warnings = map(_other_output_warning, settings.other_outputs)
+    images = [spec["image"] for spec in (container.spec, *container_specs(container.pod))]
+    topic_globs = _unique(settings.topics)
+    literal_topics = tuple(topic for topic in topic_globs if "*" not in topic)
+    line_age_s_max = None if shipper.program == OTHER_PROGRAM else settings.line_age_s_max
+    coverage = adaptation.coverage
 
-    def sentences(texts: Iterable[str]) -> tuple[str, ...]:
-        """Return each text once, and without secrets."""
-        return tuple(dict.fromkeys(redact(text, draft.secrets) for text in texts))
+    def for_user(sentences: Iterable[str]) -> tuple[str, ...]:
+        return _unique(redact(sentence, draft.secrets) for sentence in sentences)
 
     return Deployment(
         name=draft.name,
@@ -230,46 +257,56 @@ def _build_deployment(
         program=shipper.program,
         objects=adaptation.objects,
         workload=workload,
-        images=tuple(dict.fromkeys(images)),
-        brokers=tuple(dict.fromkeys(settings.brokers)),
-        topics=tuple(map(topic_pattern, topics)),
+        images=_unique(images),
         digest=_digest(draft, source),
+        # Where the shipper sends its lines
+        brokers=_unique(settings.brokers),
+        topics=tuple(map(topic_pattern, topic_globs)),
+        topic_names=literal_topics,
+        outputs=_counted_outputs(settings),
         certificate=adaptation.certificate,
-        state_paths=pod.state_on_node(container, settings),
+        # How it runs
+        state_paths=pod_changes.state_on_node(container, settings),
         metrics_port=settings.metrics_port,
+        secrets=frozenset(draft.secrets),
+        components=tuple(sorted(settings.components)),
+        # How long it may delay a line
+        discovery_s=settings.discovery_s,
         flush_s=settings.flush_s,
-        filters=sentences(settings.filter_notes),
+        retry_pause_s=settings.retry_pause_s,
+        line_age_s_max=line_age_s_max,
+        # What it drops on purpose
+        filters=for_user(settings.filter_notes),
         samples=settings.has_sampler,
         rate_limit=min(settings.rate_limits, default=None),
-        retry_pause_s=settings.retry_pause_s,
-        line_age_s_max=None if shipper.program == OTHER_PROGRAM else settings.line_age_s_max,
-        outputs=_counted_outputs(settings),
-        tested=sentences(adaptation.coverage.tested),
-        untested=sentences(adaptation.coverage.untested),
-        substitutions=sentences(draft.substitutions),
-        left_out=sentences(draft.left_out),
-        secrets=frozenset(draft.secrets),
-        topic_names=tuple(topic for topic in topics if "*" not in topic),
-        discovery_s=settings.discovery_s,
-        warnings=sentences([*settings.start_failures, *adaptation.warnings, *output_warnings]),
-        config_files=tuple(file.label for file in shipper.files),
-        components=tuple(sorted(settings.components)),
+        # What the user is told
         program_title=shipper.title,
-        needed_options=tuple(dict.fromkeys(adaptation.coverage.options)),
+        config_files=tuple(file.label for file in shipper.files),
+        tested=for_user(coverage.tested),
+        untested=for_user(coverage.untested),
+        substitutions=for_user(draft.substitutions),
+        left_out=for_user(draft.left_out),
+        warnings=for_user(adaptation.warnings),
+        needed_options=_unique(coverage.options),
         cannot_start=bool(settings.start_failures),
     )
 
 
+def _unique(items: Iterable[_T]) -> tuple[_T, ...]:
+    return tuple(dict.fromkeys(items))
+
+
 def _counted_outputs(settings: Settings) -> tuple[Output, ...]:
     """Return the Kafka and HTTP outputs, merged where their lines cannot be told apart."""
-    share_lines = settings.outputs_share_lines
-    kafka_outputs = separate_outputs(settings.kafka_outputs, share_lines=share_lines)
-    return kafka_outputs + separate_http_outputs(settings.http_outputs, share_lines=share_lines)
+    load_balanced = settings.outputs_share_lines
+    kafka_outputs = merge_kafka_outputs(settings.kafka_outputs, load_balanced=load_balanced)
+    return kafka_outputs + merge_http_outputs(settings.http_outputs, load_balanced=load_balanced)
 
 
-def _collect_secrets(shipper: FoundShipper) -> None:
-    """Complete the draft's secrets with those that only the shipper's config and pod reveal."""
-    draft = shipper.container.draft
+def _update_secrets(draft: Draft, shipper: FoundShipper) -> None:
+    """Correct the values that reports hide, now that the shipper's config has been read."""
+    # A value such as SASL_SSL may come from a Secret, but reports must show it. It is removed
+    # first, so that it stays hidden if it is also a password.
     draft.secrets -= shipper.variables.public_values
     draft.secrets |= shipper.variables.replaced_passwords | shipper.settings.secrets
     draft.secrets.add(lab_password())
@@ -279,7 +316,7 @@ def _collect_secrets(shipper: FoundShipper) -> None:
             draft.secrets.add(broker.login.password)
     for file in shipper.files:
         draft.secrets.update(inline_credentials(file.text))
-    for spec in containers(shipper.container.pod):
+    for spec in container_specs(shipper.container.pod):
         draft.secrets.update(credentials_in_tree(spec.get("env")))
 
 

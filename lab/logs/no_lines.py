@@ -1,7 +1,8 @@
 """Explains why no line of a shipper has arrived, which ends an experiment or a shipper test.
 
 The error shows the best clue that the lab has: a record without the lab's ids, the server's first
-rejection, or the end of the shipper's log.
+rejection, or the end of the shipper's log. In the messages, the *writers* are the pods that write
+the test's lines, and the *plan* is what `--dry-run` prints.
 """
 
 from lab.adapters.kube import Kube
@@ -10,18 +11,18 @@ from lab.logs import writer_pods
 from lab.logs.arrivals import LineArrivals
 from lab.logs.containers import (
     SHIPPER_POD_SELECTOR,
-    indented,
-    log_tail,
-    read_log,
+    quoted_deployment_log,
+    quoted_log,
     shipper_containers,
+    stock_shipper_log,
 )
 from lab.logs.deployment import OTHER_PROGRAM, Deployment
 from lab.logs.destinations.receiver.observations import REJECTION_CHARACTERS_MAX
 from lab.logs.table import Shipper
 
 FIRST_LINE_TIMEOUT_S = 100.0
-"""A shipper may flush or look for new files only once a minute, as Fluentd does by default, and the
-first line takes up to 12 s."""
+"""Callers wait this long before they raise these errors. A shipper may flush or look for new files
+only once a minute, as Fluentd does by default, and the first line takes up to 12 s."""
 
 
 def nothing_shipped_error(
@@ -35,13 +36,13 @@ def nothing_shipped_error(
     log = ""
     for container in shipper_containers(kube.pods(SHIPPER_POD_SELECTOR)):
         if container.shipper == shipper.name:
-            log = container.last_exit.get("message") or read_log(kube, container)
+            log = container.last_exit.get("message") or stock_shipper_log(kube, container)
             break
 
     return Aborted(
         f"get log lines from the shipper {shipper.name}",
         f"none arrived in the topic {shipper.topic} within {waited_s:.0f} s; "
-        f"its log ends with:\n{indented(log)}",
+        f"its log ends with:\n{quoted_log(log)}",
         "let its config read $LOG_FILE, write to the topic $KAFKA_TOPIC of the broker $KAFKA, "
         "and flush at least once a minute",
     )
@@ -52,24 +53,32 @@ def nothing_delivered_error(
 ) -> Aborted:
     """Return the error for a user's shipper from which no line has arrived, without secrets."""
     rejection = arrivals.first_rejection
-    if arrivals.unreadable and not deployment.filters and not rejection:
-        sample = _printable(deployment, arrivals.unreadable.decode(errors="replace"), is_cut=True)
+    unreadable_bytes = arrivals.unreadable
+
+    # Records without ids prove nothing if the app's lines may have been filtered out or rejected.
+    if unreadable_bytes and not deployment.filters and not rejection:
+        sample = _printable(deployment, unreadable_bytes.decode(errors="replace"), is_cut=True)
         return _unreadable_error(deployment.name, sample)
 
     servers = [output.title for output in deployment.outputs if output.addresses]
     destinations = ", ".join([*deployment.topics, *servers])
-    clues = [f"none arrived in {destinations} within {waited_s:.0f} s", *deployment.filters]
-    log = f"its log ends with:\n{log_tail(kube, deployment)}"
+    filter_sentences = deployment.filters
+    summary = "; ".join(
+        [f"none arrived in {destinations} within {waited_s:.0f} s", *filter_sentences]
+    )
+    log = f"its log ends with:\n{quoted_deployment_log(kube, deployment)}"
+    tried = f"get log lines from the shipper {deployment.name}"
     advice = _advice_for_silent_deployment(deployment)
+    if not rejection:
+        return Aborted(tried, f"{summary}; {log}", advice)
 
-    if rejection:
-        is_cut = len(rejection) >= REJECTION_CHARACTERS_MAX
-        answer = indented(_printable(deployment, rejection, is_cut=is_cut))
-        clues.append(f"the server's first rejection was:\n{answer}\n{log}")
-        advice = f"remove the cause of this rejection; if that does not help, {advice}"
-    else:
-        clues.append(log)
-    return Aborted(f"get log lines from the shipper {deployment.name}", "; ".join(clues), advice)
+    is_cut = len(rejection) >= REJECTION_CHARACTERS_MAX
+    answer = quoted_log(_printable(deployment, rejection, is_cut=is_cut))
+    return Aborted(
+        tried,
+        f"{summary}; the server's first rejection was:\n{answer}\n{log}",
+        f"remove the cause of this rejection; if that does not help, {advice}",
+    )
 
 
 def _advice_for_silent_deployment(deployment: Deployment) -> str:
@@ -105,7 +114,7 @@ def _unreadable_error(shipper: str, sample: str) -> Aborted:
     return Aborted(
         f"count the lines of the shipper {shipper}",
         "its records do not have the text line:POD:NUMBER: of the app's lines; "
-        f"one starts with\n{indented(sample)}",
+        f"one starts with\n{quoted_log(sample)}",
         "let it read the pods app-* and keep the field `message`, "
         "without encoding, encrypting or compressing it",
     )

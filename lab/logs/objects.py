@@ -2,7 +2,7 @@
 
 A *sidecar* is added to the workload's pods and reads the app's log file. The *collectors* read the
 pods' stdout, and share one DaemonSet. A shipper learns what to read and where to send it from the
-variables of its container.
+variables of its container. A shipper that is `deployed` brings its own objects, and gets none here.
 """
 
 import json
@@ -25,6 +25,9 @@ STATE_FOLDER = "/var/lib/shipper"
 CONFIG_BYTES_MAX = 500_000
 """A ConfigMap holds at most 1 MiB."""
 
+_NAMESPACE = "lab"
+_APP = "app"  # The workload's Deployment and its main container have this name.
+_CONFIG_VOLUME = "shipper-configs"
 _CONFIG_FOLDER = "/etc/lab-shipper"
 _NODE_LOG_FOLDERS = {
     "pods": "/var/log/pods",
@@ -39,9 +42,9 @@ _SIDECAR_LOG_VARIABLES = {
     "LOG_PATTERN": "app.log",
 }
 _STDOUT_LOG_VARIABLES = {
-    "LOG_FILE": "/var/log/pods/lab_app-*/app/*.log",
+    "LOG_FILE": f"/var/log/pods/{_NAMESPACE}_{_APP}-*/{_APP}/*.log",
     "LOG_DIR": "/var/log/containers",
-    "LOG_PATTERN": "app-*_lab_app-*.log",
+    "LOG_PATTERN": f"{_APP}-*_{_NAMESPACE}_{_APP}-*.log",
 }
 _SIDECAR_RESOURCES = {"requests": {"cpu": "5m", "memory": "32Mi"}, "limits": {"memory": "256Mi"}}
 """These are the resources of the lab's own logger (manifests/workload/app.yaml)."""
@@ -134,17 +137,20 @@ def _workload_patch(shippers: Sequence[Shipper]) -> Object:
     sidecars = [shipper for shipper in shippers if not shipper.per_node]
     containers = [_shipper_container(shipper) for shipper in sidecars]
     if any(shipper.per_node for shipper in shippers):
-        # The app then writes to stdout, but sidecars still need its file.
-        also_to_file = {"name": "ALSO_TO_FILE", "value": "1" if sidecars else ""}
-        containers.append({"name": "app", "env": [also_to_file]})
+        containers.append(_app_container_patch(has_sidecars=bool(sidecars)))
 
     pod = {"containers": containers, "volumes": _shipper_volumes(sidecars)}
     return {
         "apiVersion": "apps/v1",
         "kind": "Deployment",
-        "metadata": _metadata("app"),
+        "metadata": _metadata(_APP),
         "spec": {"template": {"spec": pod}},
     }
+
+
+def _app_container_patch(*, has_sidecars: bool) -> Object:
+    """Keep the log file for sidecars while the app logs to stdout. Kustomize merges it by name."""
+    return {"name": _APP, "env": [{"name": "ALSO_TO_FILE", "value": "1" if has_sidecars else ""}]}
 
 
 def _collector_daemonset(collectors: Sequence[Shipper]) -> Object:
@@ -165,14 +171,16 @@ def _collector_daemonset(collectors: Sequence[Shipper]) -> Object:
     return {"apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata, "spec": spec}
 
 
-def _shipper_container(shipper: Shipper) -> Object:
-    name = shipper.name.removesuffix("-daemonset")
-    if shipper.topic == TOPIC and not shipper.per_node:
-        # Components such as manifests/mitigations/sidecar-limit find the first sidecar by name.
-        name = "logger"
+def _container_name(shipper: Shipper) -> str:
+    is_first_sidecar = not shipper.per_node and shipper.topic == TOPIC  # Others have other topics.
+    if is_first_sidecar:
+        return "logger"  # Components such as manifests/mitigations/sidecar-limit patch it by name.
+    return shipper.name.removesuffix("-daemonset")
 
+
+def _shipper_container(shipper: Shipper) -> Object:
     return {
-        "name": name,
+        "name": _container_name(shipper),
         "image": shipper.image,
         "imagePullPolicy": "Never",
         "command": list(shipper.command) or None,
@@ -193,7 +201,7 @@ def _volume_mounts(shipper: Shipper) -> list[Object]:
     else:
         mounts = [{"name": name, "mountPath": path} for name, path in _SIDECAR_FOLDERS.items()]
 
-    mounts.append({"name": "shipper-configs", "mountPath": _CONFIG_FOLDER})
+    mounts.append({"name": _CONFIG_VOLUME, "mountPath": _CONFIG_FOLDER})
     mounts.append({"name": f"state-{shipper.name}", "mountPath": STATE_FOLDER})
     return mounts
 
@@ -201,9 +209,9 @@ def _volume_mounts(shipper: Shipper) -> list[Object]:
 def _shipper_volumes(shippers: Sequence[Shipper]) -> list[Object]:
     """Return the configs' volume, and for each shipper a state folder that survives a restart."""
     states = [{"name": f"state-{shipper.name}", "emptyDir": {}} for shipper in shippers]
-    return [{"name": "shipper-configs", "configMap": {"name": CONFIG_MAP_NAME}}, *states]
+    return [{"name": _CONFIG_VOLUME, "configMap": {"name": CONFIG_MAP_NAME}}, *states]
 
 
 def _metadata(name: str) -> Object:
     labels = {"app.kubernetes.io/name": name, "app.kubernetes.io/part-of": "cascade-lab"}
-    return {"name": name, "namespace": "lab", "labels": labels}
+    return {"name": name, "namespace": _NAMESPACE, "labels": labels}

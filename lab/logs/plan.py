@@ -79,9 +79,10 @@ def plan_rows(deployment: Deployment, *, coverage: bool = False) -> list[PlanRow
 
 
 def _describe_shipper(deployment: Deployment) -> str:
-    program = deployment.program_title or deployment.program
     if deployment.program in FORMATS:
         program = FORMATS[deployment.program].title
+    else:
+        program = deployment.program_title or deployment.program
 
     source = _INPUT_KINDS[deployment.kind]
     return f"{deployment.name}: {program} from {source} (digest {deployment.digest})"
@@ -98,7 +99,8 @@ def _describe_broker(broker: BrokerAddress) -> str:
 
 def _readable_topic(pattern: str) -> str:
     r"""Undo `lab.logs.topics.topic_pattern`: `logs\-.*` becomes `logs-*`."""
-    return pattern.removeprefix("(?!__)").replace(".*", "*").replace("\\", "")
+    pattern = pattern.removeprefix("(?!__)")  # This only excludes Kafka's internal topics.
+    return pattern.replace(".*", "*").replace("\\", "")
 
 
 def _describe_http_outputs(deployment: Deployment) -> list[str]:
@@ -114,8 +116,8 @@ def _describe_address(kind: OutputKind, address: HttpAddress) -> str:
     if address.client_certificate:
         details.append("client certificate")
 
-    header, value = address.login or ("", "")
-    if header:
+    if address.login:
+        header, value = address.login
         scheme = value.partition(" ")[0]  # As in "Bearer abc".
         details.append(_LOGINS_BY_SCHEME.get(scheme, f"login in the header {header}"))
     else:

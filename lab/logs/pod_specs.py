@@ -17,8 +17,9 @@ def pod_template(item: Object) -> Object | None:
         return item
 
     spec = item.get("spec") or {}
-    # A CronJob has its pod template inside the template of its Job.
-    spec = spec.get("jobTemplate", {}).get("spec", spec)
+    if "jobTemplate" in spec:  # A CronJob has its pod template inside the template of its Job.
+        spec = spec["jobTemplate"].get("spec", {})
+
     template = spec.get("template")
     if isinstance(template, dict) and "containers" in template.get("spec", {}):
         return template

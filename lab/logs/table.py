@@ -3,6 +3,9 @@
 A *stock* shipper comes with the lab. Each gives up to four entries of `SHIPPERS`, such as
 fluent-bit, fluent-bit-daemonset, fluent-bit-lossless and fluent-bit-lossless-daemonset. To add one,
 put its configs into a folder below manifests/shippers, and add a line to `STOCK_SHIPPERS`.
+
+`SHIPPERS` also has the lab's own small logger (the default), a Fluentd that runs as a service of
+the node, and the blank entry `own`, which an experiment completes with the user's image or config.
 """
 
 from collections.abc import Iterator, Mapping
@@ -55,8 +58,10 @@ _EXTRA_OPTIONS_BY_NAME = {
 kill loses them."""
 
 DEPLOYED_SHIPPER = Shipper(OWN_SHIPPER, per_node=True, topic="lab-compared", deployed=True)
-"""This stands for the user's shipper in an experiment's `workload.deployment`. It must not write to
-its `topic`, which is only the prefix for the topics of the shippers that run beside it."""
+"""This stands for a user's shipper that brings its own objects (`workload.deployment`), so no
+experiment selects it by name. Its config names its topics. The shippers that run beside it take
+`topic` as the prefix of theirs.
+"""
 
 STOCK_SHIPPERS = (
     Shipper(OWN_SHIPPER),
@@ -97,7 +102,9 @@ STOCK_SHIPPERS = (
         config="default.conf",
     ),
 )
-"""Each can run as a sidecar or as a DaemonSet. Next to each default config is a lossless one."""
+"""These are templates for `_entries_of`, so `config` is only a file name in the shipper's folder.
+rsyslog's config is in its image, and the others have a lossless config beside the default one.
+"""
 
 
 def _entries_of(stock: Shipper) -> Iterator[Shipper]:
@@ -118,7 +125,9 @@ def _entries_of(stock: Shipper) -> Iterator[Shipper]:
 
 
 _ALL_SHIPPERS = (
-    Shipper(DEFAULT_SHIPPER, "cascade-lab/workload:1", ("python3", "-S", "logger.py")),
+    Shipper(
+        DEFAULT_SHIPPER, image="cascade-lab/workload:1", command=("python3", "-S", "logger.py")
+    ),
     Shipper("docker-fluentd", per_node=True, service="fluentd-collector.service"),
     *(entry for stock in STOCK_SHIPPERS for entry in _entries_of(stock)),
 )

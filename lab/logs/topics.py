@@ -3,8 +3,9 @@
 The lab has one broker, and knows an output only by its topics. A config may compute a topic at run
 time, which is written with a wildcard, as in `logs-*`.
 
-An output's *route* is a key that is equal for outputs with the same lines. `lines_by_route` has
-patterns for the sources of each route's lines, such as `["pods", "/var/log/syslog"]`.
+Outputs that get the same lines have the same *route*, such as Fluent Bit's `Match kube.*`.
+`sources_by_route` maps each route to patterns for the sources of its lines, as in
+`{"kube.*": ["kube.*"]}`. If the sources of two routes overlap, they can get the same line.
 """
 
 import re
@@ -14,6 +15,9 @@ from itertools import combinations, product
 
 from lab.logs.deployment import EVERY_LINE, Output
 
+_UNKNOWN_ROUTE = ""
+_ANY_SOURCE = "*"
+_POD_LOGS_SOURCE = "pods"  # This stands for all of `_KUBELET_FOLDERS`.
 _KUBELET_FOLDERS = ("/var/log/pods/*", "/var/log/containers/*")
 
 
@@ -27,61 +31,65 @@ def topic_pattern(topic: str) -> str:
     return pattern
 
 
-def separate_outputs(outputs: Sequence[Output], *, share_lines: bool = False) -> tuple[Output, ...]:
-    """Return outputs that can be counted separately, by merging those that can share a topic.
+def merge_kafka_outputs(
+    outputs: Sequence[Output], *, load_balanced: bool = False
+) -> tuple[Output, ...]:
+    """Merge the outputs that can share a topic, so that each result can be counted by itself.
 
-    With `share_lines`, the config gives each line to only one output, so all are merged.
+    If the outputs are `load_balanced`, each line goes to only one of them, so all are merged.
     """
-    separate: list[Output] = []
-    for output in outputs:
-        if share_lines:
-            group = [*separate, output]
-        else:
-            group = [earlier for earlier in separate if _shared_topic(earlier, output)]
-            group.append(output)
-        topics = tuple(dict.fromkeys(topic for member in group for topic in member.topics))
+    if load_balanced and outputs:
+        return (_merge(outputs),)
 
-        separate = [earlier for earlier in separate if earlier not in group]
-        separate.append(Output(topics, merged_route(group)))
-    return tuple(separate)
+    merged: list[Output] = []
+    for output in outputs:
+        inseparable = [other for other in merged if _shared_topic(other, output)]
+        merged = [other for other in merged if other not in inseparable]
+        merged.append(_merge([*inseparable, output]))
+    return tuple(merged)
+
+
+def _merge(outputs: Sequence[Output]) -> Output:
+    topics = dict.fromkeys(topic for output in outputs for topic in output.topics)
+    return Output(tuple(topics), merged_route(outputs))
 
 
 def merged_route(outputs: Iterable[Output]) -> str:
-    """Return the route of outputs that are counted as one, or "" if it is unknown."""
+    """Return the route of outputs that are counted as one. It is unknown if theirs differ."""
     routes = {output.route for output in outputs}
     if EVERY_LINE in routes:
         return EVERY_LINE
-    return routes.pop() if len(routes) == 1 else ""
+    return routes.pop() if len(routes) == 1 else _UNKNOWN_ROUTE
 
 
 def lines_of_files(patterns: Iterable[str]) -> list[str]:
-    """Return the sources of a route that reads these files, for `lines_by_route`.
+    """Return the sources of a route that reads these files, for `sources_by_route`.
 
     The kubelet's folders all have the same lines, so `/var/log/containers/*.log` becomes "pods".
     """
     sources = []
     for pattern in patterns:
         is_pod_log = any(patterns_overlap(pattern, folder) for folder in _KUBELET_FOLDERS)
-        sources.append("pods" if is_pod_log else pattern)
+        sources.append(_POD_LOGS_SOURCE if is_pod_log else pattern)
     return sources
 
 
 def pairs_with_same_lines(
-    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+    outputs: Sequence[Output], sources_by_route: Mapping[str, Sequence[str]]
 ) -> Iterator[tuple[Output, Output]]:
     """Yield the pairs of outputs that can get the same line."""
     for first, second in combinations(outputs, 2):
-        first_lines = lines_by_route.get(first.route, ["*"])  # An unknown route may get any line.
-        second_lines = lines_by_route.get(second.route, ["*"])
-        if any(patterns_overlap(*patterns) for patterns in product(first_lines, second_lines)):
+        first_sources = sources_by_route.get(first.route, [_ANY_SOURCE])
+        second_sources = sources_by_route.get(second.route, [_ANY_SOURCE])
+        if any(patterns_overlap(*patterns) for patterns in product(first_sources, second_sources)):
             yield first, second
 
 
 def shared_topic_sentences(
-    outputs: Sequence[Output], lines_by_route: Mapping[str, Sequence[str]]
+    outputs: Sequence[Output], sources_by_route: Mapping[str, Sequence[str]]
 ) -> Iterator[str]:
     """Yield a sentence for each topic in which one output can hide the loss of another."""
-    for first, second in pairs_with_same_lines(outputs, lines_by_route):
+    for first, second in pairs_with_same_lines(outputs, sources_by_route):
         topic = _shared_topic(first, second)
         if topic:
             yield (

@@ -7,6 +7,7 @@ these to the writers, so that the config reads their lines as it would in produc
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Output
@@ -15,19 +16,22 @@ LAB_NAMESPACE = "lab"
 WORKLOAD_NAME = "line-writer"
 CONTAINER_NAME = "app"
 OWNER_KIND = "ConfigMap"
-"""The writers' controller is the ConfigMap with their program. A ReplicaSet would delete or replace
-them, and Kubernetes deletes pods whose owner does not exist."""
+"""The writers' `ownerReferences` name the ConfigMap with their program. Kubernetes deletes pods
+whose owner does not exist, and a real ReplicaSet would delete or replace them.
+"""
 NAME_LABEL = "app.kubernetes.io/name"
 USUAL_LABELS = {"app": WORKLOAD_NAME, NAME_LABEL: WORKLOAD_NAME}  # Most real pods have these.
 OPTIONS = "--writer-namespace, --writer-namespace-label, --writer-label and --writer-annotation"
 LABELLED_NAMESPACE = "writers"
 """The lab's namespace outlasts a test, so writers whose namespace needs labels run in this one."""
 
+_EntryKind = Literal["label", "annotation", "namespace label"]
 _CLUSTER_NAMESPACE = re.compile(r"default|kube-.*|local-path-storage")
 
 # Kubernetes allows 63 characters in a name, and 253 in the prefix of a key.
 DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
 _NAME = r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,61}[A-Za-z0-9])?"
+_LABEL_VALUE = re.compile(f"(?:{_NAME})?")
 _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){DNS_LABEL}(?:\.{DNS_LABEL})*/)?{_NAME}")
 """The key of a label or an annotation is a name with an optional prefix, as in example.com/team."""
 
@@ -35,6 +39,8 @@ _KEY = re.compile(rf"(?:(?=[^/]{{1,253}}/){DNS_LABEL}(?:\.{DNS_LABEL})*/)?{_NAME
 @dataclass(frozen=True, slots=True)
 class WriterPods:
     """Holds the namespace, labels and annotations by which a config can select the writers.
+
+    With `namespace_labels`, the default namespace is replaced by `LABELLED_NAMESPACE`.
 
     Raises:
         Refused: Kubernetes would reject a name or a value, or a label is one of the lab's own.
@@ -52,7 +58,9 @@ class WriterPods:
 
         self._check_namespace()
         for kind, key, value in self._user_entries():
-            self._check_entry(kind, key, value)
+            tried = f"give the writers the {kind} {key!r}"
+            _check_syntax(tried, kind, key, value)
+            self._refuse_reserved_label(tried, kind, key)
 
     @property
     def all_labels(self) -> dict[str, str]:
@@ -78,13 +86,14 @@ class WriterPods:
     def describe(self) -> str:
         """Return a text such as "namespace shop, pods app-*, container app, label team=a"."""
         parts = [f"namespace {self.namespace}", "pods app-*", f"container {CONTAINER_NAME}"]
-        for key, value in self.all_labels.items():
-            if key not in self.labels:
-                parts.append(f"label {key}={value}")
+        defaults = [
+            (key, value) for key, value in self.all_labels.items() if key not in self.labels
+        ]
+        parts += [f"label {key}={value}" for key, value in defaults]
         parts += [f"{kind} {key}={value}" for kind, key, value in self._user_entries()]
         return ", ".join(parts)
 
-    def _user_entries(self) -> Iterator[tuple[str, str, str]]:
+    def _user_entries(self) -> Iterator[tuple[_EntryKind, str, str]]:
         """Yield each label and annotation that the user gave, as in `("label", "team", "a")`."""
         yield from (("label", *entry) for entry in self.labels.items())
         yield from (("annotation", *entry) for entry in self.annotations.items())
@@ -104,23 +113,23 @@ class WriterPods:
                 "use up to 63 lower-case letters, digits and hyphens",
             )
 
-    def _check_entry(self, kind: str, key: str, value: object) -> None:
-        tried = f"give the writers the {kind} {key!r}"
-        is_label = kind != "annotation"
-
-        if not _KEY.fullmatch(key):
-            advice = "use a key such as team or example.com/team"
-            raise Refused(tried, "it is not a valid key", advice)
-        if not isinstance(value, str) or (is_label and not re.fullmatch(f"(?:{_NAME})?", value)):
-            advice = "use a text; a label has up to 63 letters, digits, dots and hyphens"
-            raise Refused(tried, "its value is not valid", advice)
-
+    def _refuse_reserved_label(self, tried: str, kind: _EntryKind, key: str) -> None:
         cause = "the lab finds and removes its pods by this label"
-        if is_label and key.startswith("cascade-lab/"):
+        if kind in ("label", "namespace label") and key.startswith("cascade-lab/"):
             raise Refused(tried, cause, "for the test, select the pods by another")
         if kind == "label" and key == NAME_LABEL and self.namespace == LAB_NAMESPACE:
             advice = "add --writer-namespace with another namespace, such as shop"
             raise Refused(tried, f"in the namespace {LAB_NAMESPACE}, {cause}", advice)
+
+
+def _check_syntax(tried: str, kind: _EntryKind, key: str, value: object) -> None:
+    if not _KEY.fullmatch(key):
+        raise Refused(tried, "it is not a valid key", "use a key such as team or example.com/team")
+
+    is_valid = isinstance(value, str) and (kind == "annotation" or _LABEL_VALUE.fullmatch(value))
+    if not is_valid:
+        advice = "use a text; a label has up to 63 letters, digits, dots and hyphens"
+        raise Refused(tried, "its value is not valid", advice)
 
 
 DEFAULT_WRITERS = WriterPods()

@@ -26,9 +26,19 @@ _ADDRESS_NAME = re.compile(r"(?i)(?:URL|URI|ENDPOINT)$")
 
 # Before a variable, this matches `url: "` or `endpoints = ["`, but not `proxy_url: `.
 _ADDRESS_KEY = re.compile(r"(?i)(?<!proxy_)(?:url|uri|endpoint|address)s?[\"']?\s*[:=]\s*[\"'\[]*$")
-# After a variable, these match `:3100/loki/api/v1/push`.
+# After a variable, this matches what can follow a host: a port, a path, or the end of the value.
 _END_OF_HOST = re.compile(r":[0-9]|[/\"'\s]|$")
-_PORT_AND_PATH = re.compile(r"(?::[0-9]+)?(?P<path>/[^\s\"']*)?")
+_PORT_AND_PATH = re.compile(r"(?::[0-9]+)?(?P<path>/[^\s\"']*)")  # :3100/loki/api/v1/push
+_KEY_CHARS_MAX = 60  # Only this much of a long line is searched for the key before a variable.
+
+_UrlPart = Literal["url", "base", "authority", "host"]
+_ROLE_BY_PART: dict[_UrlPart, Role] = {
+    "url": "loki_url",  # https://HOST:443/loki/api/v1/push, since Alloy and Promtail send to Loki
+    "base": "url",  # https://HOST:443
+    "authority": "host",  # HOST
+    "host": "host",
+}
+"""The *role* tells `ContainerVariables` which sort of value to make up."""
 
 _LOKI_CLIENT = re.compile(r"loki\.write\s|clients?:|--?client\.url")
 """Alloy and Promtail send to Loki in these blocks, or with this option."""
@@ -43,16 +53,13 @@ class AddressVariable:
     loki:3100, and the `host` is loki.
     """
 
-    name: Text
-    part: Literal["url", "base", "authority", "host"]
+    name: Text  # This string knows the file and line that use the variable.
+    part: _UrlPart
     kind: OutputKind | None = None  # The kind of server, if the config shows it.
 
     @property
     def role(self) -> Role:
-        """Return the sort of value that the lab must make up. A whole URL is taken for Loki's."""
-        if self.part == "url":
-            return "loki_url"
-        return "url" if self.part == "base" else "host"
+        return _ROLE_BY_PART[self.part]
 
     def value_for(self, url: Url, kind: OutputKind) -> str:
         """Return the value with which the config reaches this server."""
@@ -73,39 +80,38 @@ def variable_name(match: re.Match[str]) -> str:
 def unset_addresses(lines: Sequence[Text], variables: ContainerVariables) -> list[AddressVariable]:
     """Return the unset variables that the lines use in an address.
 
-    A variable from a missing Secret also counts if it is only named like an address.
+    For a variable that reads a missing Secret, a name such as LOKI_URL is enough. If the lines use
+    it too, they describe it better, and replace that guess.
     """
     by_name = {}
-    for name in variables.missing():
+    for name in variables.with_broken_reference():
         if _ADDRESS_NAME.search(name):
             by_name[name] = AddressVariable(Text(name, f"the variable {name}"), "url")
 
-    for line, kind_of_block in with_kind_of_block(lines):
+    for line, kind_of_block in mark_loki_urls(lines):
         for match in VARIABLE.finditer(line):
             name = Text(variable_name(match), line.where)
             is_unset = match["default"] is None and variables.is_unset(name)
-            if is_unset and (address := _as_address(name, match, kind_of_block)):
-                by_name[name] = address
+            if is_unset and (part := _part_of_url(match)):
+                by_name[name] = AddressVariable(name, part, _kind_by_path(match) or kind_of_block)
     return list(by_name.values())
 
 
-def _as_address(
-    name: Text, match: re.Match[str], kind_of_block: OutputKind | None
-) -> AddressVariable | None:
-    """Describe a variable by the text around it. Return None if it is not in an address."""
-    before = match.string[: match.start()][-60:]
+def _part_of_url(match: re.Match[str]) -> _UrlPart | None:
+    """Tell by the text around a variable what it stands for. Return None if it is no address."""
+    before = match.string[: match.start()][-_KEY_CHARS_MAX:]
     after = match.string[match.end() :]
-
-    kind = kind_of_block
-    url_end = _PORT_AND_PATH.match(after)
-    if url_end and url_end["path"]:
-        kind = Url("", path=url_end["path"]).kind_by_path or kind_of_block
-
     if before.endswith(("://", "@")) and _END_OF_HOST.match(after):  # http://${A}:3100, http://${A}
-        return AddressVariable(name, "host" if after.startswith(":") else "authority", kind)
+        return "host" if after.startswith(":") else "authority"
     if _ADDRESS_KEY.search(before):  # url: ${A}/push, url: ${A}
-        return AddressVariable(name, "base" if after.startswith("/") else "url", kind)
+        return "base" if after.startswith("/") else "url"
     return None
+
+
+def _kind_by_path(match: re.Match[str]) -> OutputKind | None:
+    """Return the kind of server that a path after a variable shows, as in `${A}/_bulk`."""
+    rest_of_url = _PORT_AND_PATH.match(match.string, match.end())
+    return Url(host="", path=rest_of_url["path"]).kind_by_path if rest_of_url else None
 
 
 def variable_for_server(
@@ -121,7 +127,9 @@ def variable_for_server(
             return variable
 
     of_unknown_kind = [variable for variable in unset if variable.kind is None]
-    for_logs = [address for address in of_unknown_kind if re.search("(?i)log|loki", address.name)]
+    for_logs = [
+        variable for variable in of_unknown_kind if re.search("(?i)log|loki", variable.name)
+    ]
     fitting = for_logs or of_unknown_kind  # LOGS_URL is preferred to METRICS_URL.
     if len(fitting) > 1:
         names = [variable.name for variable in fitting]
@@ -133,7 +141,7 @@ def variable_for_server(
     return fitting[0] if fitting else None
 
 
-def with_kind_of_block(lines: Sequence[Text]) -> Iterator[tuple[Text, OutputKind | None]]:
+def mark_loki_urls(lines: Sequence[Text]) -> Iterator[tuple[Text, OutputKind | None]]:
     """Yield each line with "loki" if it sets the URL in a Loki client's block, or else None."""
     block_header = ""
     for line in lines:

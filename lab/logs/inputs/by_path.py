@@ -1,8 +1,10 @@
 """Reads an input that is not a plain chart: a file, a folder, standard input or a stock shipper.
 
 A *stock* shipper is a config that comes with the lab, such as `fluent-bit`. A *wrapper* is a file
-of Flux, Argo CD, helmfile or kustomize that names a chart and its values. The `Renderer` holds the
-user's options, and runs Helm or kustomize where an input needs them.
+of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
+
+The `Renderer` runs Helm or kustomize where an input needs them, and holds the user's options. Its
+`wrapper_path` is the input's name as the user wrote it, whatever kind of file that is.
 """
 
 import difflib
@@ -53,7 +55,7 @@ _KEY_OF_CONFIG = re.compile(
 def read_path(name: str, path: Path, renderer: Renderer) -> Draft:
     """Return the objects of an input. `name` is as the user wrote it, and `path` is absolute."""
     if name == "-":
-        return _read_file(read_standard_input(), path, renderer, "stdin")
+        return _read_file(read_standard_input(), path, renderer, deployment_name="stdin")
     if not (name and exists(path)):
         return _read_stock_shipper(name, renderer)
 
@@ -62,14 +64,20 @@ def read_path(name: str, path: Path, renderer: Renderer) -> Draft:
         rendered = render_kustomization(folder, shown_path(folder), renderer)
         return _read_manifests([rendered], name, renderer)
     if not path.is_dir():
-        return _read_file(read_text_file(path, name), path, renderer, path.stem)
+        return _read_file(read_text_file(path, name), path, renderer, deployment_name=path.stem)
 
-    # The folder may be a helmfile.d, or hold a helmfile.
-    for helmfile in (path, *(path / usual for usual in HELMFILE_NAMES)):
-        if helmfile.name in HELMFILE_NAMES and exists(helmfile):
-            file = None if helmfile.is_dir() else read_text_file(helmfile, shown_path(helmfile))
-            return renderer.build_draft([render_helmfile(helmfile, file, renderer)], name)
+    if helmfile := _find_helmfile(path):
+        file = None if helmfile.is_dir() else read_text_file(helmfile, shown_path(helmfile))
+        return renderer.build_draft([render_helmfile(helmfile, file, renderer)], name)
+
+    # The folder stays relative, so that messages name its files as the user would.
     return _read_folder(paths.expand_user(name), renderer)
+
+
+def _find_helmfile(folder: Path) -> Path | None:
+    if folder.name in HELMFILE_NAMES:
+        return folder
+    return next((folder / name for name in HELMFILE_NAMES if exists(folder / name)), None)
 
 
 def stock_configs() -> dict[str, str]:
@@ -78,12 +86,14 @@ def stock_configs() -> dict[str, str]:
     for name, shipper in SHIPPERS.items():
         if shipper.config and not shipper.per_node:
             configs[name] = shipper.config
+
+    # rsyslog's entry names no config, because its image contains it.
     return configs | {"rsyslog": "images/rsyslog/ship.conf"}
 
 
 def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
     configs = stock_configs()
-    stock = name.removesuffix("-daemonset")
+    stock = name.removesuffix("-daemonset")  # A config always runs as a DaemonSet here.
     if stock not in configs:
         advice = f"give a chart, manifests, a config file, or one of {', '.join(configs)}"
         if similar := difflib.get_close_matches(name, configs, 1):
@@ -98,8 +108,8 @@ def _read_stock_shipper(name: str, renderer: Renderer) -> Draft:
     )
 
 
-def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Draft:
-    """Read a helmfile, manifests or a config. A config's deployment gets the `name`."""
+def _read_file(file: TextFile, path: Path, renderer: Renderer, *, deployment_name: str) -> Draft:
+    """Read a helmfile, manifests or a config. Only a config needs the `deployment_name`."""
     other_languages.refuse_other_language(file)
     if is_helmfile(file):
         return renderer.build_draft([render_helmfile(path, file, renderer)], file.label)
@@ -114,20 +124,24 @@ def _read_file(file: TextFile, path: Path, renderer: Renderer, name: str) -> Dra
             f"name the chart as for helm: lab shipper test REPO/CHART -f {renderer.wrapper_path}"
         )
         raise Refused(f"use {file.label}", cause, advice)
-    return wrap_config(file, paths.expand_user(file.label).parent, renderer.user_input, name)
+    return wrap_config(
+        file, paths.expand_user(file.label).parent, renderer.user_input, deployment_name
+    )
 
 
 def _read_folder(folder: Path, renderer: Renderer) -> Draft:
     """Read the manifests in a folder, as `kubectl apply -f` does, or else its main config."""
-    for name in FLEET_NAMES:
-        if exists(folder / name):
-            refuse_if_fleet_bundle(read_text_file(folder / name, str(folder / name)))
+    for fleet_name in FLEET_NAMES:
+        fleet_file = folder / fleet_name
+        if exists(fleet_file):
+            refuse_if_fleet_bundle(read_text_file(fleet_file, str(fleet_file)))
 
     files = _read_files_in(folder)
     manifests = [file for file in files if has_objects(file)]
     if not manifests:
         config = _main_config(folder, files)
-        return _read_file(config, Path(config.label), renderer, Path(config.label).stem)
+        path = Path(config.label)  # `_read_files_in` labels each file with its path.
+        return _read_file(config, path, renderer, deployment_name=path.stem)
 
     draft = _read_manifests(manifests, renderer.wrapper_path, renderer)
     for file in files:
@@ -179,9 +193,9 @@ def _main_config(folder: Path, files: Sequence[TextFile]) -> TextFile:
 
 def _read_manifest_file(file: TextFile, path: Path, renderer: Renderer) -> Draft:
     wrapper_names = [wrapper.name for wrapper in wrappers_in([file])]
-    is_wrapper = wrapper_names or GENERATOR_KIND in file.text
-    kustomization = kustomization_file(path.parent) if is_wrapper and exists(path) else None
-    if not kustomization or not refers_to(kustomization, path):
+    is_wrapper = bool(wrapper_names) or GENERATOR_KIND in file.text
+    kustomization = _kustomization_that_refers_to(path) if is_wrapper else None
+    if kustomization is None:
         return _read_manifests([file], file.label, renderer)
 
     # The kustomization beside a wrapper may generate its values, or patch it.
@@ -197,11 +211,16 @@ def _read_manifest_file(file: TextFile, path: Path, renderer: Renderer) -> Draft
     return _read_manifests([rendered], file.label, renderer, wrapper_names)
 
 
+def _kustomization_that_refers_to(path: Path) -> Path | None:
+    kustomization = kustomization_file(path.parent) if exists(path) else None
+    return kustomization if kustomization and refers_to(kustomization, path) else None
+
+
 def _read_manifests(
     files: Sequence[TextFile], label: str, renderer: Renderer, wrapper_names: Sequence[str] = ()
 ) -> Draft:
     files = unwrap(files, renderer, wrapper_names)
-    if not renderer.shipper_release:
+    if not renderer.shipper_release:  # No chart has been rendered.
         _refuse_chart_options(renderer)
     return renderer.build_draft(files, label)
 
@@ -222,12 +241,15 @@ def _is_values_file(file: TextFile) -> bool:
 def _refuse_chart_options(renderer: Renderer) -> None:
     """Refuse the options that apply only to a chart, for an input that has none."""
     name = renderer.wrapper_path
-    if renderer.user_chart:
+    if renderer.user_chart:  # The user has written `CHART -f NAME`, as if NAME were a wrapper.
         advice = f"give it alone: lab shipper test {shlex.quote(name)}"
         raise Refused(f"use {name} as values", "it installs no Helm chart", advice)
     if renderer.user_values or renderer.user_input.version:
         subject = "values files are" if renderer.user_values else "a version is"
         advice = "give the chart's folder, its archive, REPO/NAME or oci://..."
         raise Refused(f"use {name}", f"{subject} for a Helm chart, and {name} is not one", advice)
-    if renderer.user_input.release and not renderer.repository.objects:
+
+    # Objects that are added with -f may still have a wrapper with that release.
+    has_added_objects = bool(renderer.repository.objects)
+    if renderer.user_input.release and not has_added_objects:
         raise Refused(f"use {name}", "it has no Helm release", "leave out --release")

@@ -10,38 +10,54 @@ from collections.abc import Iterator, Sequence
 
 from lab.logs.formats.reader import TLS_PATH
 from lab.logs.formats.settings import TlsFile
-from lab.logs.formats.text import Text
+from lab.logs.formats.text import Text, TextFile
 from lab.logs.inputs.container import SERVICE_ACCOUNT_FILES, Container
 
 _CA_WORD = re.compile(r"(?i)(?<![a-z])(?:ca|cacerts?|cafile|root|roots|authorities)(?![a-z])")
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----[\w\s+/=\\]+-----END CERTIFICATE-----")
 
 
-def find_ca_files(container: Container, lines: Sequence[Text]) -> Iterator[TlsFile]:
-    """Yield the CAs that these lines of a config name, or that the container mounts."""
+def find_ca_files(container: Container, lines: Sequence[Text]) -> list[TlsFile]:
+    """Return the CAs in a container with these lines of config, each as a path or as PEM text."""
+    # A file with a private key is the shipper's own identity, whatever it is called.
     files = [file for file in container.files() if "PRIVATE KEY" not in file.text]
-    paths = [path for line in filter(_CA_WORD.search, lines) for path in _ca_paths(line)]
-    for file in files:
-        is_pem = "-----BEGIN" in file.text[:200]
-        if is_pem and _CA_WORD.search(posixpath.basename(file.path)):
-            paths.append(file.path)
 
-    for path in dict.fromkeys(paths):
-        if SERVICE_ACCOUNT_FILES not in path:  # The API server's CA must stay.
-            yield TlsFile("ca", path)
+    named_paths = [path for line in lines for path in _ca_paths(line)]
+    mounted_paths = [file.path for file in files if _is_named_like_ca(file)]
+    paths = list(dict.fromkeys(named_paths + mounted_paths))
+    configs = [file for file in files if file.path not in paths]
+    inline_pems = [pem for file in configs for pem in _inline_pems(file)]
 
-    for file in files:
-        is_config = file.path not in paths and not file.text.lstrip().startswith("-----BEGIN")
-        if is_config:
-            yield from (TlsFile("ca", pem) for pem in _CERTIFICATE.findall(file.text))
+    # The API server's CA must stay.
+    replaceable_paths = [path for path in paths if SERVICE_ACCOUNT_FILES not in path]
+    return [TlsFile("ca", path_or_pem) for path_or_pem in replaceable_paths + inline_pems]
 
 
 def _ca_paths(line: str) -> Iterator[str]:
-    """Yield the paths in a line whose name, or the text since the previous path, says CA."""
-    start = 0
-    for path in TLS_PATH.finditer(line):
-        name = posixpath.basename(path[0])
-        before = line[start : path.start()]
+    """Yield the paths that a line calls a CA, by their file name or by the text before them.
+
+    Of `--ca=/a.pem --cert=/b.pem`, that is /a.pem. A file such as ca-key.pem is no certificate.
+    """
+    if not _CA_WORD.search(line):
+        return
+
+    previous_end = 0
+    for match in TLS_PATH.finditer(line):
+        path = match.group()
+        name = posixpath.basename(path)
+        before = line[previous_end : match.start()]
         if "key" not in name and _CA_WORD.search(f"{before} {name}"):
-            yield path[0]
-        start = path.end()
+            yield path
+        previous_end = match.end()
+
+
+def _is_named_like_ca(file: TextFile) -> bool:
+    has_pem_header = "-----BEGIN" in file.text[:200]  # A short comment may precede it.
+    return has_pem_header and bool(_CA_WORD.search(posixpath.basename(file.path)))
+
+
+def _inline_pems(file: TextFile) -> list[str]:
+    """Return the certificates that are embedded in a config. A plain PEM file is no config."""
+    if file.text.lstrip().startswith("-----BEGIN"):
+        return []
+    return _CERTIFICATE.findall(file.text)

@@ -24,15 +24,17 @@ _CA_NAME = "Cascade Lab CA"
 
 def server_certificate(hosts: Iterable[str]) -> BrokerCertificate:
     """Return a certificate and a key for the lab's servers under these names or IP addresses."""
-    certificate = _issue("broker", tuple(dict.fromkeys(hosts)))
-    return BrokerCertificate(client_pem("ca"), certificate, _private_key_pem("broker"))
+    certificate = _issue("broker", hosts=tuple(dict.fromkeys(hosts)))
+    return BrokerCertificate(_issue("ca", hosts=()), certificate, _private_key_pem("broker"))
 
 
 def client_pem(role: TlsRole) -> str:
     """Return the CA's certificate, or the shipper's certificate or key."""
     if role == "key":
         return _private_key_pem("client")
-    return _issue("ca" if role == "ca" else "client", ())
+    if role == "certificate":
+        return _issue("client", hosts=())
+    return _issue("ca", hosts=())
 
 
 @functools.cache
@@ -56,7 +58,32 @@ def _issue(owner: _Owner, hosts: Sequence[str]) -> str:
     public_key = _private_key(owner).public_key()
     ca_key = _private_key("ca")
 
-    usage = x509.KeyUsage(
+    subject = _common_name(_CA_NAME if is_ca else owner)
+    issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key())
+    builder = (
+        x509.CertificateBuilder(_common_name(_CA_NAME), subject, public_key)
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now - datetime.timedelta(days=1))  # A node's clock may differ.
+        .not_valid_after(now + datetime.timedelta(days=30))
+        .add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
+        .add_extension(_key_usage(is_ca=is_ca), critical=True)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
+        .add_extension(issuer_id, critical=False)
+    )
+
+    if not is_ca:
+        purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
+        builder = builder.add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
+    if hosts:
+        names = [_alternative_name(host) for host in hosts if host.isascii()]  # X.509 needs ASCII.
+        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
+
+    certificate = builder.sign(ca_key, hashes.SHA256())
+    return certificate.public_bytes(serialization.Encoding.PEM).decode()
+
+
+def _key_usage(*, is_ca: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
         digital_signature=True,
         content_commitment=False,
         key_encipherment=not is_ca,
@@ -67,28 +94,6 @@ def _issue(owner: _Owner, hosts: Sequence[str]) -> str:
         encipher_only=False,
         decipher_only=False,
     )
-    subject = _common_name(_CA_NAME if is_ca else owner)
-    issuer_id = x509.AuthorityKeyIdentifier.from_issuer_public_key(ca_key.public_key())
-    builder = (
-        x509.CertificateBuilder(_common_name(_CA_NAME), subject, public_key)
-        .serial_number(x509.random_serial_number())
-        .not_valid_before(now - datetime.timedelta(days=1))  # A node's clock may differ.
-        .not_valid_after(now + datetime.timedelta(days=30))
-        .add_extension(x509.BasicConstraints(ca=is_ca, path_length=None), critical=True)
-        .add_extension(usage, critical=True)
-        .add_extension(x509.SubjectKeyIdentifier.from_public_key(public_key), critical=False)
-        .add_extension(issuer_id, critical=False)
-    )
-
-    if not is_ca:
-        purposes = [ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH]
-        builder = builder.add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
-    if hosts:
-        names = [_alternative_name(host) for host in hosts if host.isascii()]
-        builder = builder.add_extension(x509.SubjectAlternativeName(names), critical=False)
-
-    certificate = builder.sign(ca_key, hashes.SHA256())
-    return certificate.public_bytes(serialization.Encoding.PEM).decode()
 
 
 def _common_name(name: str) -> x509.Name:

@@ -1,7 +1,8 @@
 """Puts the lab's certificates where the config of a shipper that uses TLS expects its own.
 
 The lab's servers answer under the names of production's, but do not have their keys. So the lab's
-CA replaces the one that the shipper trusts, and signs a new client certificate for it.
+CA replaces the one that the shipper trusts, and signs a new client certificate for it. Each
+change is explained to the user with a sentence in `draft.substitutions`.
 """
 
 import posixpath
@@ -41,9 +42,10 @@ def supply_certificates(container: Container, settings: Settings) -> BrokerCerti
 
 
 def _replace_tls_files(container: Container, settings: Settings) -> None:
-    """Replace the certificates and keys that the config names or has inline."""
     draft = container.draft
     files = [*settings.tls_files, *_files_of_other_plugins(container, settings)]
+
+    # A file does not know its output, so the sentence can name it only if all are Kafka's.
     output = "an output" if settings.http_outputs else "the Kafka output"
 
     roles_by_path: dict[str, list[TlsRole]] = {}
@@ -54,7 +56,8 @@ def _replace_tls_files(container: Container, settings: Settings) -> None:
                 f"The inline PEM text of {output} is replaced by {_DESCRIPTION_BY_ROLE[file.role]}."
             )
         else:
-            roles_by_path.setdefault(file.value, []).append(file.role)
+            path = file.value
+            roles_by_path.setdefault(path, []).append(file.role)  # One file may have several.
 
     for path, roles in roles_by_path.items():
         pems = [client_pem(role) for role in sorted(roles, key=_ORDER_IN_FILE.index)]
@@ -94,6 +97,7 @@ def _certificate_for_servers(settings: Settings) -> BrokerCertificate | None:
 
 def _files_of_other_plugins(container: Container, settings: Settings) -> list[TlsFile]:
     """Return the TLS files of plugins besides the outputs, if they are missing or in a Secret."""
+    is_bare_config = container.draft.kind == "config"  # It runs in an image that the lab chooses.
     paths_of_outputs = {file.value for file in settings.tls_files}
 
     files = []
@@ -101,11 +105,11 @@ def _files_of_other_plugins(container: Container, settings: Settings) -> list[Tl
         if SERVICE_ACCOUNT_FILES in path or path == TRUST_STORE:
             continue
 
-        if mounted := container.find(path):
-            key = container.keys().get(path)
-            if key and key.kind == "Secret":
-                files.append(TlsFile(_guess_role(path, mounted[0].text), path))
-        elif container.draft.kind == "config" or not container.may_be_in_image(path):
+        if mounted_files := container.find(path):
+            source = container.keys_by_path().get(path)
+            if source and source.kind == "Secret":
+                files.append(TlsFile(_guess_role(path, content=mounted_files[0].text), path))
+        elif is_bare_config or not container.may_be_in_image(path):
             files.append(TlsFile(_guess_role(path), path))
     return files
 
@@ -118,19 +122,22 @@ def _guess_role(path: str, content: str = "") -> TlsRole:
     return "ca" if re.search(r"\bca\b|root|ca_|cacert", name) else "certificate"
 
 
-def _replace_inline(tree: Any, file: TlsFile) -> Any:
-    """Replace the file's PEM text wherever a tree has it, in place, and return the tree."""
-    if isinstance(tree, dict):
-        tree.update({key: _replace_inline(value, file) for key, value in tree.items()})
-    elif isinstance(tree, list):
-        tree[:] = [_replace_inline(item, file) for item in tree]
-    elif isinstance(tree, str) and "-----BEGIN" in tree:
-        return _with_lab_pem(tree, file)
-    return tree
+def _replace_inline(tree: Any, file: TlsFile) -> None:
+    """Replace the file's PEM text in all strings below a mapping or a list, in place."""
+    entries = tree.items() if isinstance(tree, dict) else enumerate(tree)
+    for position, value in entries:
+        if isinstance(value, dict | list):
+            _replace_inline(value, file)
+        elif isinstance(value, str) and "-----BEGIN" in value:
+            tree[position] = _with_lab_pem(value, file)
 
 
 def _with_lab_pem(text: str, file: TlsFile) -> str:
-    """Return a text with the lab's PEM in place of the file's, with the same kind of line break."""
+    """Return a text with the lab's PEM in place of the file's.
+
+    The new lines are separated like the old ones. So a PEM in a YAML block keeps its indentation,
+    and one in a JSON string keeps its escaped line breaks.
+    """
 
     def replacement(old_pem: re.Match[str]) -> str:
         first_break = re.search(f"-----({_PEM_LINE_BREAK})", old_pem[0])

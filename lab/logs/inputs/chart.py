@@ -1,9 +1,9 @@
 """Renders a Helm chart with its values, and reads single files of a chart.
 
-The lab runs `helm template` without a kubeconfig, so Helm never sees a cluster.
+The lab runs `helm template` without a kubeconfig, so Helm never sees a cluster. Local files are
+read through `overlay`, so that `lab shipper fix` can try a patch without writing it.
 """
 
-import json
 import os
 import posixpath
 import re
@@ -28,7 +28,7 @@ from lab.logs.inputs.manifests import (
     read_text_file,
     without_pull_messages,
 )
-from lab.logs.inputs.release import Origin, Release, WrappedValues
+from lab.logs.inputs.release import Release
 from lab.logs.inputs.selection import SERVED_KINDS
 
 KUBERNETES_VERSION = "1.34.3"
@@ -36,20 +36,6 @@ KUBERNETES_VERSION = "1.34.3"
 
 _VERSION_OR_SUFFIX = re.compile(r"(-v?[0-9]+\.[0-9].*|[:@].*|\.tgz|\.tar\.gz)$")
 """This matches what follows the name in `vector-0.46.0.tgz`, `vector:0.46.0` or `vector.tgz`."""
-
-
-class _InlineValues(WrappedValues):
-    """Holds values that were copied out of another file, so their line numbers mean nothing."""
-
-    __slots__ = ()
-
-    def at(self, line: int) -> str:  # noqa: ARG002  # The base class names the parameter.
-        return self.label
-
-
-def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
-    """Return values that are a part of another file, such as Flux's HelmRelease, as a file."""
-    return _InlineValues("", label, json.dumps(tree, ensure_ascii=False), origin)
 
 
 def render(release: Release, helm: str) -> TextFile:
@@ -74,7 +60,9 @@ def render(release: Release, helm: str) -> TextFile:
 
     if result.code:
         raise helm_error(release, result.err)
-    return TextFile("", f"the output of {release.label}", without_pull_messages(result.out))
+    return TextFile(
+        path="", label=f"the output of {release.label}", text=without_pull_messages(result.out)
+    )
 
 
 def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
@@ -90,7 +78,7 @@ def read_from_chart(release: Release, name: str, helm: str) -> TextFile | None:
         except (tarfile.TarError, OSError, EOFError):
             cause = "the chart is not a valid archive"
             raise Refused(f"read {label}", cause, "give the chart's folder") from None
-    return None if content is None else TextFile("", label, decode(content, label))
+    return None if content is None else TextFile(path="", label=label, text=decode(content, label))
 
 
 def _read_from_archive(path: Path, name: str) -> bytes | None:
@@ -111,7 +99,7 @@ def local_chart(release: Release, folder: Path, helm: str) -> Path:
     result = _run_helm(helm, release, ["pull", f"--destination={folder}"])
     if result.code:
         raise helm_error(release, result.err)
-    return next(folder.iterdir(), Path(release.chart))
+    return next(folder.iterdir(), Path(release.chart))  # Helm writes one archive there.
 
 
 def default_values(release: Release, helm: str) -> dict[str, Any]:
@@ -124,7 +112,7 @@ def default_values(release: Release, helm: str) -> dict[str, Any]:
         result = _run_helm(helm, release, ["show", "values"])
         if result.code == 0:
             text = without_pull_messages(result.out)
-            return yaml_config(TextFile("", "the chart's values", text))
+            return yaml_config(TextFile(path="", label="the chart's values", text=text))
     return {}
 
 
@@ -144,7 +132,10 @@ def chart_name(chart: str) -> str:
 
 
 def chart_content(chart: Path) -> Iterator[bytes]:
-    """Yield the files that define a chart, and no others: its folder may hold test results."""
+    """Yield the contents to hash for a chart: its archive, or the defining files of its folder.
+
+    Other files are skipped, because the folder may hold test results.
+    """
     nested = sorted([*chart.glob("templates/**/*"), *chart.glob("charts/**/*")])
     for path in [chart, chart / "Chart.yaml", chart / "values.yaml", *nested]:
         if path.is_file():
@@ -161,7 +152,7 @@ def _write_values(release: Release, folder: Path) -> list[str]:
         options.append(f"--values={copy}")
 
     for number, (option, assignment) in enumerate(release.settings, 1):
-        if option == "--set-file":
+        if option == "--set-file":  # The release has the content, but Helm expects a path.
             key, _, text = assignment.partition("=")
             copy = folder / f"file-{number}"
             copy.write_text(text, encoding="utf-8")

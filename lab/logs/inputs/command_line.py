@@ -7,7 +7,7 @@ For example, `sh -c "cd /etc/app && exec fluent-bit -c a.conf"` gives the argume
 import itertools
 import posixpath
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from lab.logs.formats.format import Format
@@ -36,55 +36,72 @@ def read_command_line(
     words = [variables.expand(word) for word in container.command_line]
     folder = container.spec.get("workingDir") or "/"
     if script := _script_text(container, words):
-        commands = _split_script(script, variables)
+        commands = _split_script(_expand_variables(script, variables.plain_values()))
         words, folder = _find_start_command(commands, folder, config_format)
 
-    # A short option may be joined to its path, as in `-c/etc/fluent-bit.conf`.
     path_options = (*config_format.config_options, *config_format.working_folder_options)
-    prefixes = tuple(f"{option}/" for option in path_options if len(option) == 2)
-    words = [f"{word[:2]}={word[2:]}" if word.startswith(prefixes) else word for word in words]
+    words = [_separate_joined_path(word, path_options) for word in words]
 
     folder_changes = option_values(words, config_format.working_folder_options)
     return CommandLine(words, posixpath.join(folder, *folder_changes))
+
+
+def _separate_joined_path(word: str, options: Sequence[str]) -> str:
+    """Turn a short option such as `-c/etc/a.conf` into `-c=/etc/a.conf`, as the parsers expect."""
+    option = word[:2]
+    rest = word[2:]
+    return f"{option}={rest}" if option in options and rest.startswith("/") else word
 
 
 def _script_text(container: Container, words: Sequence[str]) -> str | None:
     """Return the inline or mounted shell script that a command line runs, if it runs one."""
     for index, word in enumerate(words):
         if posixpath.basename(word) in _SHELLS:
-            after_shell = words[index + 1 :]
-            command = list(itertools.dropwhile(lambda rest: rest.startswith("-"), after_shell))
-            file = _mounted_file(container, command)
-            return _with_arguments(file, command[1:]) if file else " ".join(command)
+            return _script_of_shell(container, words[index + 1 :])
 
+    # An executable script may be run without a shell, as in `/scripts/start.sh --verbose`.
     file = _mounted_file(container, words)
-    return _with_arguments(file, words[1:]) if file and file.text.startswith("#!") else None
+    if file and file.text.startswith("#!"):
+        return _with_arguments(file, words[1:])
+    return None
+
+
+def _script_of_shell(container: Container, shell_arguments: Sequence[str]) -> str:
+    """Return what a shell runs: a mounted file for `sh -e /start.sh`, or TEXT for `sh -c TEXT`."""
+    command = list(itertools.dropwhile(lambda word: word.startswith("-"), shell_arguments))
+    if file := _mounted_file(container, command):
+        return _with_arguments(file, command[1:])
+    return " ".join(command)
 
 
 def _mounted_file(container: Container, command: Sequence[str]) -> TextFile | None:
     """Return the file that a command runs, if it comes from a ConfigMap or a Secret."""
-    mounted_paths = container.keys()
-    if not command or command[0] not in mounted_paths:
+    if not command or command[0] not in container.keys_by_path():
         return None
-    return next(iter(container.find(command[0])), None)
+    files = container.find(command[0])  # This is empty if the input lacks the mounted key.
+    return files[0] if files else None
 
 
 def _with_arguments(script: TextFile, arguments: Sequence[str]) -> str:
-    """Return a script's text with its arguments in place of `"$@"`."""
-    return _ALL_SCRIPT_ARGUMENTS.sub(lambda _: " ".join(arguments), "\n".join(script.lines()))
+    """Return a script's text without comments, and with its arguments in place of `"$@"`."""
+    without_comments = "\n".join(script.lines())
+    return _ALL_SCRIPT_ARGUMENTS.sub(lambda _: " ".join(arguments), without_comments)
 
 
-def _split_script(script: str, variables: ContainerVariables) -> list[list[str]]:
+def _expand_variables(script: str, values: Mapping[str, str]) -> str:
+    """Join continued lines, and replace each variable by its value or default, if it has one."""
+
+    def value_of(match: re.Match[str]) -> str:
+        name = match["braces"] or match["bare"]
+        return values.get(name, match["default"] or match[0])
+
+    return _SHELL_VARIABLE.sub(value_of, script.replace("\\\n", " "))
+
+
+def _split_script(script: str) -> list[list[str]]:
     """Split a script into commands and their words. Even a quoted space separates words."""
-    values = variables.plain_values()
-
-    def value_of(variable: re.Match[str]) -> str:
-        name = variable["braces"] or variable["bare"]
-        return values.get(name, variable["default"] or variable[0])
-
-    expanded = _SHELL_VARIABLE.sub(value_of, script.replace("\\\n", " "))
     commands = []
-    for command in re.split(r"&&|\|\||[;\n]", expanded):
+    for command in re.split(r"&&|\|\||[;\n]", script):
         words = [word.strip("\"'") for word in command.split()]
         commands.append(words)
     return commands

@@ -18,15 +18,14 @@ from lab.logs.formats.reader import Reader, Surroundings
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.formats.text import TextFile, mistake
-from lab.logs.inputs.config_checks import read_checked
+from lab.logs.inputs.config_checks import read_and_check_config
 from lab.logs.inputs.container import Container, node_folder_volume
 from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, dns_label, new_object
 from lab.logs.inputs.globs import fixed_folder, is_within
 from lab.logs.inputs.local_files import CONFIG_BYTES_MAX, LocalFiles
-from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.logs.inputs.manifests import read_text_file
 from lab.logs.inputs.permissions import METADATA_RULES, cluster_role
-from lab.logs.inputs.programs import is_other_program, other_program_title
+from lab.logs.inputs.programs import is_other_program, title_by_config
 from lab.logs.inputs.stand_in_values import (
     KNOWN_AT_RUN_TIME,
     LAB_BROKER,
@@ -35,16 +34,16 @@ from lab.logs.inputs.stand_in_values import (
     STATE_FOLDER,
 )
 from lab.logs.inputs.variables import ContainerVariables
+from lab.logs.inputs.writer_logs import LINKS_FOLDER, NODE_LOG_FOLDERS
 from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
 from lab.logs.table import SHIPPERS
 
 _LAB_ONLY_VARIABLES = {"LOG_FILE", "LOG_PATTERN", "STATE_DIR"}
 """A config that uses one of these was written for the lab, so a similar name is a misspelling."""
 _LAB_VARIABLE_BY_ROLE = {"brokers": "KAFKA", "topic": "KAFKA_TOPIC", "logs": "LOG_FILE"}
-_IMAGE_FOLDERS = (
-    *("/bin", "/etc", "/lib", "/usr/bin", "/usr/lib", "/var/run"),
-    *("/usr/share/filebeat", "/fluent-bit/bin", "/fluentd/vendor"),
-)
+"""For an unset variable with one of these uses, such as `brokers`, the lab has its own."""
+_SYSTEM_FOLDERS = ("/bin", "/etc", "/lib", "/usr/bin", "/usr/lib", "/var/run")
+_IMAGE_FOLDERS = (*_SYSTEM_FOLDERS, "/usr/share/filebeat", "/fluent-bit/bin", "/fluentd/vendor")
 """A volume at or above one of these folders would hide the program's own files."""
 
 
@@ -87,16 +86,19 @@ def wrap_config(file: TextFile, folder: Path, source: ShipperInput, name: str) -
         "LOG_PATTERN": POD_LOG_LINKS,
     }
     pod_variables = {"POD_NAME": KNOWN_AT_RUN_TIME, "NODE_NAME": KNOWN_AT_RUN_TIME}
+
+    # The values of --set are only needed to read the config. `lab.logs.load` sets them in the pod.
     assignments = [assignment.partition("=") for assignment in source.set_values]
     user_variables = {variable: value for variable, _, value in assignments}
-    all_variables = pod_variables | lab_variables | user_variables
-    inspected = _inspect(file, folder, config_format, all_variables, kafka_only=False)
+    environment = pod_variables | lab_variables | user_variables
+    inspected = _inspect(file, folder, config_format, environment, kafka_only=False)
 
     content = [part.text.encode() for part in inspected.files]
-    draft = Draft(file.label, name, "config", [], content, config_format.name)
+    draft = Draft(file.label, name, kind="config", content=content, program=config_format.name)
     draft.file_labels = {part.path: part.label for part in inspected.files}
-    spec = _shipper_container_spec(file, config_format, name, lab_variables)
+    spec = _spec_for_config(file, config_format, name, lab_variables)
     container = _add_objects(draft, source.namespace or f"shipper-{name}", spec, inspected.files)
+    _mount_node_logs(container)
 
     for variable, value in lab_variables.items():
         if variable in inspected.used_variables and variable not in user_variables:
@@ -121,7 +123,7 @@ def _recognise_format(file: TextFile, program: str) -> Format:
         titles = " or ".join(candidate.title for candidate in formats)
         advice = f"name its program: --program {formats[0].name}"
         raise Refused(tried, f"it could be a config of {titles}", advice)
-    if other_program_title("", [file.text]):
+    if title_by_config([file.text]):
         raise _cannot_start_error(file)
 
     advice = "give the shipper's chart, manifests or config"
@@ -132,7 +134,7 @@ def _recognise_format(file: TextFile, program: str) -> Format:
 
 
 def _cannot_start_error(file: TextFile) -> Refused:
-    program = other_program_title("", [file.text]) or "another program"
+    program = title_by_config([file.text]) or "another program"
     cause = f"it is only a config, and the lab does not know how to start {program}"
     advice = "give the chart or the manifests with its DaemonSet"
     return Refused(f"use {file.label}", cause, advice)
@@ -149,24 +151,23 @@ def _inspect(
     main = TextFile(_path_in_container(file, config_format), file.label, file.text)
     files = LocalFiles(folder, main)
 
-    # Variables are looked up in a container, so the config gets a temporary one.
-    spec = _container_spec(config_format, {"CONFIG_FILE": main.path, **environment})
-    draft = Draft(file.label, "config", "config", [], [])
-    variables = ContainerVariables(Container(draft, _daemon_set("config", "config", spec), spec))
+    spec = _default_spec_of_program(config_format, {"CONFIG_FILE": main.path, **environment})
+    variables = _variables_of(spec, file.label)
     arguments = [variables.expand(word) for word in spec.get("command", ())]
     variables.used.clear()  # Only the variables of the config count, not those of the command.
 
+    # Reading fills in `reader.settings`, and notes the files and variables that the config uses.
     reader = Reader(
-        config_format.variable_pattern,
-        config_format.image_files,
-        files,
-        variables,
-        arguments,
+        variable_pattern=config_format.variable_pattern,
+        image_files=config_format.image_files,
+        files=files,
+        variables=variables,
+        arguments=arguments,
         working_folder=posixpath.dirname(main.path),
         image=spec["image"],
         surroundings=Surroundings(kafka_only),
     )
-    read_checked(config_format, [main.path], reader, variables, file.label)
+    read_and_check_config(config_format, [main.path], reader, variables, file.label)
     if variables.used & _LAB_ONLY_VARIABLES:
         _refuse_misspelt_variables(variables, environment)
 
@@ -178,16 +179,24 @@ def _inspect(
     )
 
 
+def _variables_of(spec: Object, label: str) -> ContainerVariables:
+    """Return the variables of a container that is in no workload yet, by giving it a dummy one."""
+    name = "config"
+    draft = Draft(label, name, kind="config")
+    workload = _daemon_set(namespace=name, name=name, container=spec)
+    return ContainerVariables(Container(draft, workload, spec))
+
+
 def _refuse_misspelt_variables(
     variables: ContainerVariables, environment: Mapping[str, str]
 ) -> None:
     """Refuse an unset variable that resembles one of the lab's, as KAFKA_BROKERS does."""
-    for name, choice in variables.chosen.items():
+    for name, choice in variables.chosen.items():  # The lab has chosen values for the unset ones.
         meant = _LAB_VARIABLE_BY_ROLE.get(choice.role)
         if meant and (name.startswith(meant) or difflib.get_close_matches(name, [meant], 1)):
             used = join_with_and(sorted(variables.used & set(environment)))
             raise mistake(
-                choice.name,
+                choice.name,  # This string knows the line that uses the variable.
                 f"the config uses the lab's variables ({used}), but the lab has no variable {name}",
                 f"write {meant}, or give it a value: --set {name}=VALUE",
             )
@@ -209,7 +218,7 @@ def _path_in_container(file: TextFile, config_format: Format) -> str:
     return stem + suffix
 
 
-def _shipper_container_spec(
+def _spec_for_config(
     file: TextFile, config_format: Format, name: str, lab_variables: Mapping[str, str]
 ) -> Object:
     """Return the container that runs this config, still without mounts."""
@@ -218,17 +227,17 @@ def _shipper_container_spec(
     if config_format.name == "fluentd":
         variables["FLUENTD_CONF"] = posixpath.basename(main_path)
 
-    spec = _container_spec(config_format, variables)
+    spec = _default_spec_of_program(config_format, variables)
     spec["workingDir"] = posixpath.dirname(main_path)
 
-    # A config that comes with the lab may need its own options.
+    # If this is the file of a stock shipper, such as otel-collector-lossless, it may need options.
     stock = SHIPPERS.get(name)
     if stock and stock.config == file.label:
         spec["command"] = list(stock.command)
     return spec
 
 
-def _container_spec(config_format: Format, variables: Mapping[str, str]) -> Object:
+def _default_spec_of_program(config_format: Format, variables: Mapping[str, str]) -> Object:
     """Return a container for a program, with the image and command that the lab has for it."""
     spec: Object = {"name": config_format.name}
     if stock := SHIPPERS.get(config_format.name):
@@ -249,7 +258,7 @@ def _daemon_set(namespace: str, name: str, container: Object) -> Object:
 def _add_objects(
     draft: Draft, namespace: str, spec: Object, files: Sequence[TextFile]
 ) -> Container:
-    """Fill an empty draft with a DaemonSet of this container, which gets the files and the logs."""
+    """Fill an empty draft with a DaemonSet of this container, which mounts these config files."""
     name = draft.name
     config_map = new_object("ConfigMap", namespace, name) | {"data": {}}
     spec["volumeMounts"] = []
@@ -266,21 +275,25 @@ def _add_objects(
 
     container = Container(draft, daemon_set, spec)
     container.pod["volumes"] = [{"name": "config", "configMap": {"name": name}}]
+    return container
+
+
+def _mount_node_logs(container: Container) -> None:
     for path in NODE_LOG_FOLDERS:
         container.add_mount(path, node_folder_volume(path), readOnly=True)
 
     memory_limit = DAEMON_SET_RESOURCES["limits"]["memory"]
-    draft.substitutions.append(
+    container.draft.substitutions.append(
         "The config runs in a DaemonSet of the lab, as root, with a memory limit of "
         f"{memory_limit}, the node's log folders, and permission to read pods."
     )
-    return container
 
 
 def _mount_state(container: Container, settings: Settings) -> None:
     """Keep the folders for offsets and buffers on the node, so that they outlast the pod."""
     draft = container.draft
     used_folders = {fixed_folder(file) for file in settings.state_files}
+    # Without the slash, a folder's last part would be taken for a file's name.
     used_folders |= {fixed_folder(f"{folder}/") for folder in settings.state_folders}
 
     for folder in sorted({STATE_FOLDER, *used_folders}):

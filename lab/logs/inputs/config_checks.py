@@ -2,6 +2,8 @@
 
 A test needs an input that reads the pods' log files, and an output that a server of the lab can
 stand in for. The checks are the same for a config in manifests and for one that comes alone.
+
+The strings from a config know their file and line (`where`), and `mistake` puts that into an error.
 """
 
 from collections.abc import Sequence
@@ -13,8 +15,8 @@ from lab.logs.formats.reader import Reader
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import mistake
 from lab.logs.formats.tree import Setting
-from lab.logs.inputs.placeholders import placeholder_warnings
-from lab.logs.inputs.unfilled_values import refuse_guesses
+from lab.logs.inputs.placeholders import check_placeholders
+from lab.logs.inputs.unfilled_values import refuse_unfit_guesses
 from lab.logs.inputs.variables import ContainerVariables
 
 _DOCKER_ONLY_INPUTS = {
@@ -31,7 +33,7 @@ class NoOutput(Refused):
     """The lab can serve none of the config's outputs, often because of a typo in chart values."""
 
 
-def read_checked(
+def read_and_check_config(
     config_format: Format,
     paths: Sequence[str],
     reader: Reader,
@@ -39,6 +41,8 @@ def read_checked(
     label: str,
 ) -> Setting | None:
     """Fill `reader.settings` from a config. Return its syntax tree, if the format keeps one.
+
+    `paths` are the main config files in the container, and `label` names the input in messages.
 
     Raises:
         Refused: the config has a mistake or an unfilled value, has no output that the lab can
@@ -49,11 +53,11 @@ def read_checked(
         tree = config_format.read_config(paths, reader)
     finally:
         # An unfilled value can make the parser fail, so an error raised here replaces the parser's.
-        settings.warnings += placeholder_warnings(reader.opened)
-        refuse_guesses(reader.opened, variables, config_format)
+        settings.warnings += check_placeholders(reader.opened)
+        refuse_unfit_guesses(reader.opened, variables, config_format)
 
     refuse_unserved_outputs(settings, config_format.title, label)
-    if not settings.topics and not settings.http_outputs:
+    if not _has_served_output(settings):  # So it has no output at all.
         cause = f"the config of {config_format.title} sends its lines to no server"
         advice = f"give the config with production's output, such as {config_format.output_example}"
         raise NoOutput(f"use {label}", cause, advice)
@@ -65,7 +69,7 @@ def read_checked(
 
 def refuse_unserved_outputs(settings: Settings, program: str, label: str) -> None:
     """Refuse a config that has outputs, but none for which the lab has a server."""
-    if settings.topics or settings.http_outputs or not settings.other_outputs:
+    if _has_served_output(settings) or not settings.other_outputs:
         return
 
     outputs = "; ".join(
@@ -74,6 +78,10 @@ def refuse_unserved_outputs(settings: Settings, program: str, label: str) -> Non
     )
     cause = f"{program} has no output that the lab can serve, only {outputs}"
     raise NoOutput(f"use {label}", cause, settings.other_outputs[0].advice)
+
+
+def _has_served_output(settings: Settings) -> bool:
+    return bool(settings.topics or settings.http_outputs)
 
 
 def _no_file_input_error(settings: Settings, config_format: Format, label: str) -> Refused:
@@ -87,6 +95,6 @@ def _no_file_input_error(settings: Settings, config_format: Format, label: str) 
     reason = "the lab's pods write only to the container runtime's log files"
     advice = "test the shipper that reads the pods' log files, or add such an input"
     if not inputs:
-        return mistake(label, f"the config reads no files, and {reason}", advice)
+        return Refused(f"use {label}", f"the config reads no files, and {reason}", advice)
     cause = f"the config reads no files; its only input is {join_with_and(inputs)}, and {reason}"
     return mistake(inputs[0], cause, advice)

@@ -1,8 +1,8 @@
 """Finds a program's main config in its container, in the way that the program itself does.
 
 The program's options name the config, or else its variables do, or else the default of its format
-applies. A relative name is tried in each folder where it may start. Since the lab cannot see an
-image's own entry point, the last resort is the only mounted file that looks like the config.
+applies. Since the lab cannot see an image's own entry point, the last resort is the only mounted
+file that looks like the config.
 """
 
 import posixpath
@@ -18,7 +18,7 @@ from lab.logs.formats.reader import option_values
 from lab.logs.formats.table import formats_of_config
 from lab.logs.formats.text import Text
 from lab.logs.inputs.command_line import CommandLine, read_command_line
-from lab.logs.inputs.container import Container, projections
+from lab.logs.inputs.container import Container, Projection, projections
 from lab.logs.inputs.draft import title
 from lab.logs.inputs.variables import ContainerVariables
 
@@ -49,6 +49,7 @@ def locate_config(
 ) -> ConfigLocation:
     """Locate the main config files. Refuse one that is in no ConfigMap or Secret of the input."""
     command = read_command_line(container, variables, config_format)
+    location = ConfigLocation(command)
     names = _named_configs(command.arguments, variables, config_format)
     file_names = [name for name in names if not _OTHER_PROVIDER.match(name)]
     providers = [name.partition(":")[0] for name in names if name not in file_names]
@@ -59,28 +60,39 @@ def locate_config(
             "and the lab reads only files",
             f"mount the config from a ConfigMap, or leave it unread: {_SKIP_CONFIG_OPTIONS}",
         )
-
-    location = ConfigLocation(command)
     for provider in providers:
         location.warnings.append(
             f"The lab does not read the part of the config that comes from `{provider}:`."
         )
 
-    searches = [_search_for_name(name, command, config_format) for name in file_names]
-    for search in searches or [_search_for_default(command, config_format)]:
-        if path := next(filter(container.find, search.paths), None):
-            location.paths.append(path)
-            continue
-
-        similar = list(filter(search.is_similar, _mounted_configs(container, config_format)))
-        if len(similar) != 1:
-            raise _not_found_error(container, config_format, search.paths[0], command.arguments)
-        location.paths += similar
-        location.warnings.append(
-            "No argument has the config's full path, "
-            f"so the lab assumes that the image starts with {similar[0]}."
+    if not file_names:
+        _add_path(location, _search_for_default(command, config_format), container, config_format)
+    for name in file_names:
+        _add_path(
+            location, _search_for_name(name, command, config_format), container, config_format
         )
     return location
+
+
+def _add_path(
+    location: ConfigLocation, search: _Search, container: Container, config_format: Format
+) -> None:
+    """Add the first path of a search that exists, or else the only similar one."""
+    for path in search.paths:
+        if container.find(path):
+            location.paths.append(path)
+            return
+
+    similar = list(filter(search.is_similar, _mounted_configs(container, config_format)))
+    if len(similar) != 1:
+        raise _not_found_error(
+            container, config_format, search.paths[0], location.command.arguments
+        )
+    location.paths += similar
+    location.warnings.append(
+        "No argument has the config's full path, "
+        f"so the lab assumes that the image starts with {similar[0]}."
+    )
 
 
 def _named_configs(
@@ -91,19 +103,28 @@ def _named_configs(
     files = [value.removeprefix("file:") for value in config_values]
     folders = list(option_values(arguments, config_format.folder_options))
     if not files and not folders:
-        files = [variables.get(Text(name), "", "") for name in config_format.config_variables]
+        files = [
+            variables.get(Text(name), role="", default="")
+            for name in config_format.config_variables
+        ]
         if config_format.folder_variable:
-            folders = [variables.get(Text(config_format.folder_variable), "", "")]
+            folders = [variables.get(Text(config_format.folder_variable), role="", default="")]
 
-    # Only Vector has options for folders, and only Vector takes lists such as `a.yaml,b.yaml`.
-    if config_format.folder_options:
-        files = ",".join(files).split(",")
-        folders = ",".join(folders).split(",")
+    takes_comma_lists = bool(config_format.folder_options)  # Only Vector has either.
+    if takes_comma_lists:
+        files = [name for value in files for name in value.split(",")]
+        folders = [name for value in folders for name in value.split(",")]
     return [*filter(None, files), *(f"{folder}/*" for folder in folders if folder)]
 
 
 def _search_for_name(name: str, command: CommandLine, config_format: Format) -> _Search:
+    """Try a relative name in the likeliest folder, then in the default config's, and then in /.
+
+    The likeliest is the one from an option such as --path.config, or else the working folder.
+    """
     default_folder = posixpath.dirname(config_format.default_config)
+
+    # "/" is only assumed if the pod sets no working folder, and the image may have another.
     working_folder = "" if command.working_folder == "/" else command.working_folder
     best_folder = _base_folder(command.arguments, config_format) or working_folder or default_folder
 
@@ -145,15 +166,8 @@ def _not_found_error(
 
     reads = f"{shipper} reads its config from {path}"
     if mounted_objects := projections(container.mount_of(path).volume):
-        kind, name, _ = mounted_objects[0]
-        if container.draft.find(kind, container.namespace, name) is None:
-            cause = (
-                f"{reads}, but the input lacks the {kind} {name} that is mounted there, "
-                f"in the namespace {container.namespace}"
-            )
-            return Refused(tried, cause, f"add the file that has this {kind}: -f FILE")
-        cause = f"{reads}, but the {kind} {name} has no such file"
-        return Refused(tried, cause, "correct the argument, the mount or the key")
+        problem, advice = _explain_mount(container, mounted_objects[0])
+        return Refused(tried, f"{reads}, but {problem}", advice)
 
     cause = f"{reads}, which comes from no ConfigMap or Secret, so the lab cannot read it"
     if configs := _mounted_configs(container, config_format):
@@ -168,3 +182,16 @@ def _not_found_error(
             f"or run the image's config unread: {_SKIP_CONFIG_OPTIONS}"
         )
     return Refused(tried, cause, advice)
+
+
+def _explain_mount(container: Container, mounted: Projection) -> tuple[str, str]:
+    """Return why a mounted ConfigMap or Secret does not supply the config, and advice."""
+    kind, name, _ = mounted
+    if container.draft.find(kind, container.namespace, name) is not None:
+        return f"the {kind} {name} has no such file", "correct the argument, the mount or the key"
+
+    problem = (
+        f"the input lacks the {kind} {name} that is mounted there, "
+        f"in the namespace {container.namespace}"
+    )
+    return problem, f"add the file that has this {kind}: -f FILE"

@@ -3,6 +3,8 @@
 No container runs while an input is read. The files are worked out from the pod's mounts and
 volumes, and from the ConfigMaps and Secrets in the *draft*, which holds the user's objects and is
 changed in place. The files of the image are unknown.
+
+A `Key` names one entry of a ConfigMap or a Secret, by the object's `kind` and `name` and its `key`.
 """
 
 import posixpath
@@ -36,6 +38,19 @@ class Mount(NamedTuple):
         """Translate a path in the container: with a mount at /etc/app, /etc/app/a/b gives a/b."""
         below_mount = posixpath.relpath(path, self.path or "/")
         return posixpath.normpath(posixpath.join(self.sub_path, below_mount))
+
+    def path_in_container(self, file: str) -> str | None:
+        """Return where a file of the volume appears, or None if it is outside the `sub_path`.
+
+        With the sub-path `a` at /etc/app, the file a/b appears as /etc/app/b.
+        """
+        if not is_within(f"/{file}", f"/{self.sub_path}"):
+            return None
+        return posixpath.normpath(f"{self.path}/{file.removeprefix(self.sub_path)}")
+
+
+_NO_MOUNT = Mount(path="", entry={}, volume={})
+"""This stands for the image's own file system, which has no volume."""
 
 
 class Projection(NamedTuple):
@@ -87,7 +102,7 @@ class Container:
 
     def store(self, key: Key, value: str) -> None:
         """Set a value of a Secret or a ConfigMap, and note that the lab has supplied it."""
-        self.draft.editable_entries(key.kind, self.namespace, key.name)[key.key] = value
+        self.draft.ensure_entries(key.kind, self.namespace, key.name)[key.key] = value
         self.draft.supplied.add(key)
 
     def mounts(self) -> list[Mount]:
@@ -100,11 +115,11 @@ class Container:
         return sorted(mounts, key=lambda mount: -len(mount.path))
 
     def mount_of(self, path: str) -> Mount:
-        """Return the deepest mount that holds a path. If there is none, its fields are empty."""
+        """Return the deepest mount that holds a path. If there is none, return `_NO_MOUNT`."""
         for mount in self.mounts():
             if is_within(path, mount.path):
                 return mount
-        return Mount("", {}, {})
+        return _NO_MOUNT
 
     def node_path(self, path: str) -> str | None:
         """Return the path on the node that a path in the container leads to, if there is one."""
@@ -121,19 +136,19 @@ class Container:
         name = f"lab-{len(volumes)}"
         volumes.append({"name": name, **source})
 
+        # A folder is listed before the mounts inside it.
         kept = [mount.entry for mount in reversed(self.mounts()) if mount.path != path]
         self.spec["volumeMounts"] = [*kept, {"name": name, "mountPath": path, **options}]
 
-    def keys(self) -> dict[str, Key]:
+    def keys_by_path(self) -> dict[str, Key]:
         """Return the key behind each file from a Secret or a ConfigMap, by the file's path."""
-        keys_by_path = {}
+        keys = {}
         # The deepest mount comes last, because its files hide those of the mounts above it.
         for mount in reversed(self.mounts()):
             for file, key in self._files_of(mount.volume):
-                if is_within(f"/{file}", f"/{mount.sub_path}"):
-                    path = f"{mount.path}/{file.removeprefix(mount.sub_path)}"
-                    keys_by_path[posixpath.normpath(path)] = key
-        return keys_by_path
+                if path := mount.path_in_container(file):
+                    keys[path] = key
+        return keys
 
     def _files_of(self, volume: Object) -> Iterator[tuple[str, Key]]:
         for kind, name, items in projections(volume):
@@ -144,7 +159,7 @@ class Container:
     def find(self, pattern: str) -> list[TextFile]:
         """Return the files from Secrets and ConfigMaps that match a path or a glob pattern."""
         files = []
-        for path, key in sorted(self.keys().items()):
+        for path, key in sorted(self.keys_by_path().items()):
             if not matches(pattern, path):
                 continue
             text = self.entries(key.kind, key.name).get(key.key)
@@ -170,27 +185,26 @@ class Container:
     def provide_file(self, path: str, content: str) -> None:
         """Let the container find this content at a path.
 
-        The content goes into the Secret or ConfigMap that is mounted there, or else into the
-        lab's own Secret.
+        The content goes into the Secret or ConfigMap that is mounted there, if it can. Otherwise it
+        goes into the lab's own Secret, which joins the volume around the path or gets a new mount.
         """
         mount = self.mount_of(path)
         path_in_volume = mount.path_in_volume(path)
-
-        key = self.keys().get(path) or _key_for_new_file(mount.volume, path_in_volume)
-        if key:
+        if key := self.keys_by_path().get(path) or _key_for_new_file(mount.volume, path_in_volume):
             self.store(key, content)
             return
 
         path_as_key = re.sub(r"[^\w.-]", "-", path, flags=re.ASCII)[-200:]  # A key's limit is 253.
-        key = Key("Secret", self.draft.lab_secret_name, f"file{path_as_key}")
-        self.store(key, content)
+        lab_key = Key("Secret", self.draft.lab_secret_name, f"file{path_as_key}")
+        self.store(lab_key, content)
 
-        if mount.path != path and _can_become_projected(mount):
+        is_inside_mount = mount.path != path  # Otherwise the new mount replaces the old one.
+        if is_inside_mount and _may_replace_with_projected(mount):
             # A file cannot be mounted inside a read-only volume, so the volume gets the file.
-            _add_to_volume(mount.volume, key, path_in_volume)
+            _add_to_volume(mount.volume, lab_key, path_in_volume)
         else:
-            source = {"secret": {"secretName": key.name}}
-            self.add_mount(path, source, subPath=key.key, readOnly=True)
+            source = {"secret": {"secretName": lab_key.name}}
+            self.add_mount(path, source, subPath=lab_key.key, readOnly=True)
 
 
 def containers_of(draft: Draft, *kinds: str) -> list[Container]:
@@ -233,7 +247,7 @@ def _as_sources(volume: Object) -> list[Object]:
 
 def _key_for_new_file(volume: Object, file: str) -> Key | None:
     """Return the key that would appear as this file of a volume, if adding a key is enough."""
-    if file == "." or "/" in file:
+    if file == "." or "/" in file:  # A key can be neither the volume itself nor in a subfolder.
         return None
     for kind, name, items in projections(volume):
         if not items:
@@ -241,15 +255,17 @@ def _key_for_new_file(volume: Object, file: str) -> Key | None:
     return None
 
 
-def _can_become_projected(mount: Mount) -> bool:
-    """Return whether a mount is read-only, and has nothing of the node that the shipper needs."""
+def _may_replace_with_projected(mount: Mount) -> bool:
+    """Return whether a projected volume can take a mount's place. A host path loses its files."""
     if projections(mount.volume):
         return True
+    if "hostPath" not in mount.volume or not mount.entry.get("readOnly"):
+        return False
 
     # A read-only folder without logs is taken to hold only certificates.
-    node_folder = mount.volume.get("hostPath", {}).get("path", "/")
+    node_folder = mount.volume["hostPath"]["path"]
     has_logs = is_within("/var/log", node_folder) or is_within(node_folder, "/var/log")
-    return bool(mount.entry.get("readOnly")) and not has_logs
+    return not has_logs
 
 
 def _add_to_volume(volume: Object, key: Key, file: str) -> None:

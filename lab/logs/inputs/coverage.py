@@ -9,13 +9,12 @@ which options would help:
 """
 
 import re
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from lab.core.errors import Refused
 from lab.logs.formats.pod_rules import compiled
 from lab.logs.formats.settings import LogPath
-from lab.logs.inputs import logs
+from lab.logs.inputs import writer_logs
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.label_selectors import missing_options
 from lab.logs.inputs.writer_options import words_in
@@ -27,12 +26,12 @@ _FIELD_REQUIREMENT = re.compile(r"metadata\.(namespace|name)\s*(!=|==?)\s*([\w.-
 
 @dataclass(slots=True)
 class Coverage:
-    """Holds sentences about what a test covers, and the `options` without which no line arrives."""
+    """Holds sentences for the user about what a test covers."""
 
     tested: list[str] = field(default_factory=list)
     untested: list[str] = field(default_factory=list)
     warnings: list[str] = field(default_factory=list)
-    options: list[str] = field(default_factory=list)
+    options: list[str] = field(default_factory=list)  # Without these flags, no line arrives.
 
 
 def judge_inputs(
@@ -42,18 +41,16 @@ def judge_inputs(
     coverage = Coverage()
     for path in paths:
         title = f"{path.pattern} ({path.pattern.where})"
-        if path in matching:
-            if warning := _symlink_warning(container, path, writers.namespace):
-                coverage.warnings.append(warning)
-            elif _failed_filter(path, writers) is None:
-                coverage.tested.append(title)
-                continue
+        is_matching = path in matching
+        link_warning = _symlink_warning(container, path, writers.namespace) if is_matching else None
+        if link_warning:
+            coverage.warnings.append(link_warning)
 
-        options = _needed_options(container, path, writers)
-        if path not in matching and (option := logs.namespace_option(container, path)):
-            options = [option, *options]
-        advice = f" To test it, use {' '.join(dict.fromkeys(options))}." if options else ""
-        coverage.untested.append(f"The path {title} gets no line.{advice}")
+        if is_matching and not link_warning and not _failed_filter(path, writers):
+            coverage.tested.append(title)
+        else:
+            advice = _advice_for_path(container, path, writers, is_matching=is_matching)
+            coverage.untested.append(f"The path {title} gets no line.{advice}")
 
     filtered = [path for path in matching if _failed_filter(path, writers)]
     if filtered and not coverage.tested:
@@ -62,10 +59,19 @@ def judge_inputs(
     return coverage
 
 
+def _advice_for_path(
+    container: Container, path: LogPath, writers: WriterPods, *, is_matching: bool
+) -> str:
+    options = _needed_options(container, path, writers)
+    if not is_matching and (option := writer_logs.namespace_option(container, path)):
+        options = [option, *options]
+    return f" To test it, use {' '.join(dict.fromkeys(options))}." if options else ""
+
+
 def _explain_no_lines(
     container: Container, filtered: list[LogPath], writers: WriterPods
 ) -> tuple[str, list[str]]:
-    """Return a warning, and the options that open the first path for which any help."""
+    """Return a warning that all paths filter the writers out, and flags that fix one of them."""
     start = "No line arrives, because the config selects pods by"
     for path in filtered:
         if options := _needed_options(container, path, writers):
@@ -86,61 +92,75 @@ def _failed_filter(path: LogPath, writers: WriterPods) -> str | None:
 def _failed_name_filter(path: LogPath, namespace: str) -> str | None:
     """Check only the filters for the names of the namespace, the pod and the log file."""
     for field_name, operator, value in _FIELD_REQUIREMENT.findall(path.filters.pod_fields):
-        # A pod's name in a selector is taken not to be a writer's.
-        is_equal = field_name == "namespace" and value == namespace
-        must_be_equal = operator != "!="
-        if is_equal != must_be_equal:
-            return str(field_name)
+        excludes_value = operator == "!="
+        if field_name == "name" and not excludes_value:  # It asks for one pod, which is no writer.
+            return "name"
+        if field_name == "namespace":
+            is_selected = namespace != value if excludes_value else namespace == value
+            if not is_selected:
+                return "namespace"
 
-    file = logs.matched_file(path, namespace)
+    file = writer_logs.matched_file(path, namespace)
     return "file name" if file and _skips_file(path, file) else None
 
 
 def _skips_file(path: LogPath, file: str) -> bool:
     """Apply the input's regular expressions. One that the lab cannot evaluate skips nothing."""
     excluded = map(compiled, path.filters.excluded_files)
-    if any(pattern and pattern.search(file) for pattern in excluded):
+    if any(pattern is not None and pattern.search(file) for pattern in excluded):
         return True
 
-    included = list(map(compiled, path.filters.included_files))
-    if not included:
-        return False
-    return all(pattern and not pattern.search(file) for pattern in included)
+    included = map(compiled, path.filters.included_files)
+    may_be_included = any(pattern is None or pattern.search(file) for pattern in included)
+    return bool(path.filters.included_files) and not may_be_included
 
 
 def _needed_options(container: Container, path: LogPath, writers: WriterPods) -> list[str]:
-    """Return the options with which the writers pass an input's filters, if any help.
-
-    If their namespace is the obstacle, each word of the filters is tried as a namespace.
-    """
+    """Return the options with which the writers pass an input's filters, or [] if none help."""
     if not _failed_name_filter(path, writers.namespace):
         return missing_options(path, writers)
 
+    candidates = _candidate_namespaces(path)
+    if writer_logs.reads_writers(container, path, writers.namespace):
+        # The path itself must still match after the move.
+        candidates = [
+            name for name in candidates if writer_logs.reads_writers(container, path, name)
+        ]
+
+    for namespace in candidates:
+        if _failed_name_filter(path, namespace):
+            continue
+        try:
+            moved = replace(writers, namespace=namespace)
+        except Refused:  # The word is not a valid namespace.
+            continue
+        return [f"--writer-namespace {namespace}", *missing_options(path, moved)]
+    return []
+
+
+def _candidate_namespaces(path: LogPath) -> list[str]:
+    """Return the words in an input's filters, such as "shop" and "log" for `_shop_.*log`."""
     field_values = [value for _, _, value in _FIELD_REQUIREMENT.findall(path.filters.pod_fields)]
     words = words_in([*path.filters.included_files, *field_values])
     namespaces = [part for word in words for part in re.split(r"[_.]", word)]
-    matches_now = logs.reads_writers(container, path, writers.namespace)
-
-    for namespace in [*namespaces, LABELLED_NAMESPACE]:
-        loses_match = matches_now and not logs.reads_writers(container, path, namespace)
-        if not loses_match and not _failed_name_filter(path, namespace):
-            with suppress(Refused):  # The word may not be a valid namespace.
-                moved = replace(writers, namespace=namespace)
-                return [f"--writer-namespace {namespace}", *missing_options(path, moved)]
-    return []
+    return [*namespaces, LABELLED_NAMESPACE]  # Any other name passes a filter that only excludes.
 
 
 def _symlink_warning(container: Container, path: LogPath, namespace: str) -> str | None:
     """Return a warning if an input finds the symlinks to the writers' logs, but not the logs."""
-    start = f"The files in {logs.LINKS_FOLDER} are links, and the input ({path.pattern.where})"
-    if logs.skips_links(container, path, namespace):
+    start = (
+        f"The files in {writer_logs.LINKS_FOLDER} are links, and the input ({path.pattern.where})"
+    )
+    if writer_logs.skips_links(container, path, namespace):
         return f"{start} skips links. Turn on `symlinks`."
 
-    target, link = logs.writer_files(namespace)
-    finds_link = path.filters.included_files and logs.matched_file(path, namespace) == link
-    if finds_link and not _skips_file(path, link) and _skips_file(path, target):
+    target, link = writer_logs.writer_files(namespace)
+    finds_link = writer_logs.matched_file(path, namespace) == link
+    accepts_only_link = not _skips_file(path, link) and _skips_file(path, target)
+    if path.filters.included_files and finds_link and accepts_only_link:
         return (
             f"{start} skips their targets. "
-            f"Let `include_files` also match the files in {logs.PODS_FOLDER}/{namespace}_*/."
+            "Let `include_files` also match the files in "
+            f"{writer_logs.PODS_FOLDER}/{namespace}_*/."
         )
     return None

@@ -1,10 +1,11 @@
 """Tells what kind of input the user has given, and reads it as Kubernetes objects.
 
 The input is a chart, manifests, a config file, the name of a shipper that comes with the lab, or a
-*wrapper*: a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
+*wrapper*: a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values. The
+user may add further files with `-f`, as for Helm.
 
-`read_input` first reads the input as it is given. If that only generates further wrappers, as Argo
-CD's app of apps does, it follows them until it has the shipper's own objects.
+A wrapper may render to further wrappers, as Argo CD's app of apps does. These *generated* wrappers
+are followed until the shipper's own objects appear.
 """
 
 import re
@@ -14,7 +15,7 @@ from pathlib import Path
 from lab.core import paths
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
-from lab.logs.deployment import ShipperInput
+from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.text import TextFile, section
 from lab.logs.inputs.by_path import read_path
 from lab.logs.inputs.chart import chart_content, chart_name
@@ -35,21 +36,9 @@ WRAPPERS_MAX = 5
 
 def read_input(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> Draft:
     """Return the objects of an input, or those of the shipper's wrapper that it generates."""
-    try:
-        draft, renderer = _read_as_given(source, helm, kubectl)
-    except UnknownRelease:  # --release may name a wrapper that exists only after rendering.
-        if generated := _read_generated_release(source, helm, kubectl):
-            return generated
-        raise
-
-    if source.release and (names := generated_wrapper_names(renderer)):
-        if generated := _read_generated_release(source, helm, kubectl):
-            return generated
-        if not renderer.wrapper_path:
-            renderer.warnings.append(
-                f"--release {source.release} only names the outer release, "
-                f"which generates {join_with_and(names)}."
-            )
+    if source.release:
+        return _read_with_release(source, helm, kubectl)
+    draft, renderer = _read_as_given(source, helm, kubectl)
     return _follow_wrappers(draft, renderer)
 
 
@@ -62,9 +51,9 @@ def chart_reference(name: str) -> str | None:
         return str(chart.absolute()) if is_chart else None
 
     # A name such as fluent/fluent-bit is a missing file instead, if there is a folder `fluent`.
-    is_in_repository = re.fullmatch(r"\w[\w.-]*/[\w-]+", name) and not exists(path.parent)
+    is_in_helm_repository = re.fullmatch(r"\w[\w.-]*/[\w-]+", name) and not exists(path.parent)
     is_url = name.startswith(("oci://", "http://", "https://"))
-    return name if is_in_repository or is_url else None
+    return name if is_in_helm_repository or is_url else None
 
 
 def is_plain_chart(source: ShipperInput) -> bool:
@@ -72,32 +61,66 @@ def is_plain_chart(source: ShipperInput) -> bool:
     return bool(chart_reference(source.path)) and not read_extra_files(source).wrappers
 
 
+def _read_with_release(source: ShipperInput, helm: FindProgram, kubectl: FindProgram) -> Draft:
+    """Read an input with --release, which has one of three meanings.
+
+    It selects a generated wrapper if one has that name. Otherwise it selects one of the releases
+    in the given wrapper, or it is the name under which a plain chart is rendered.
+    """
+    try:
+        draft, renderer = _read_as_given(source, helm, kubectl)
+    except UnknownRelease:  # The given wrapper has no such release, but may generate it.
+        if generated := _read_generated_release(source, helm, kubectl):
+            return generated
+        raise
+
+    generated_names = generated_wrapper_names(renderer)
+    if not generated_names:
+        return draft
+    if generated := _read_generated_release(source, helm, kubectl):
+        return generated
+
+    if not renderer.wrapper_path:
+        renderer.warnings.append(
+            f"--release {source.release} only names the outer release, "
+            f"which generates {join_with_and(generated_names)}."
+        )
+    return _follow_wrappers(draft, renderer)
+
+
 def _read_as_given(
     source: ShipperInput, helm: FindProgram, kubectl: FindProgram
 ) -> tuple[Draft, Renderer]:
-    """Read the input itself, without following the wrappers that it generates."""
+    """Read the input itself. Also return its renderer, which keeps the rendered files."""
     chart = chart_reference(source.path) or ""
     extra = read_extra_files(source)
     _refuse_unusable_files(extra, source.path if chart else "")
+    added_objects = _checked_objects(extra.manifests)
 
-    # A plain chart has no file to read. With `CHART -f WRAPPER`, the wrapper is read, and the chart
-    # replaces the one that it names.
-    name = next(iter(extra.wrappers), "") if chart else source.path
-    local_chart = chart if is_local(chart) else ""
-    path = paths.expand_user(name or local_chart).absolute()
-    repository = _repository_around(path, extra.manifests)
+    if not chart:
+        file_to_read = source.path
+    elif extra.wrappers:  # With `CHART -f WRAPPER`, the chart replaces the wrapper's own.
+        file_to_read = extra.wrappers[0]
+    else:  # Helm reads a plain chart by itself.
+        file_to_read = ""
+
+    chart_path = chart if is_local(chart) else ""
+    path = paths.expand_user(file_to_read or chart_path).absolute()
+    folder = path if exists(path) and path.is_dir() else path.parent
     renderer = Renderer(
         source,
         helm,
         kubectl,
-        name,
-        repository,
-        chart,
-        extra.values,
+        wrapper_path=file_to_read,
+        repository=Repository(folder, added_objects),  # This is the git working copy.
+        user_chart=chart,
+        user_values=extra.values,
         extra_manifests=extra.manifests,
     )
+    if chart and not file_to_read:
+        return _read_plain_chart(renderer), renderer
 
-    draft = _read_chart(renderer) if chart and not name else read_path(name, path, renderer)
+    draft = read_path(file_to_read, path, renderer)
     if extra.manifests and draft.kind == "config":
         cause = f"it has Kubernetes objects, and {draft.label} is only a config"
         advice = "leave it out, or give the manifests with the shipper's DaemonSet"
@@ -117,15 +140,15 @@ def _refuse_unusable_files(extra: ExtraFiles, chart: str) -> None:
         refuse_if_fleet_bundle(file, chart)
 
 
-def _repository_around(path: Path, manifests: Sequence[TextFile]) -> Repository:
-    """Return the working copy of an input, which also knows the objects from -f."""
+def _checked_objects(manifests: Sequence[TextFile]) -> list[tuple[str, Object]]:
+    """Return the objects from -f, each with its file's name. Refuse a DaemonSet among them."""
     objects = [(file.label, item) for file in manifests for item in objects_in(file)]
     for label, item in objects:
         if item["kind"] == "DaemonSet":
             cause = "it has Kubernetes objects with a DaemonSet"
             advice = f"give it alone: lab shipper test {label}"
             raise Refused(f"use {label} as values", cause, advice)
-    return Repository(path if exists(path) and path.is_dir() else path.parent, objects)
+    return objects
 
 
 def _read_generated_release(
@@ -146,22 +169,25 @@ def _follow_wrappers(draft: Draft, renderer: Renderer, release: str = "") -> Dra
 
     If the user has named a generated `release`, it is followed even past a DaemonSet.
     """
-    has_shipper = draft.of_kind("DaemonSet") and not release
-    if not generated_wrapper_names(renderer) or has_shipper:
+    should_stop = bool(draft.of_kind("DaemonSet")) and not release
+    if not generated_wrapper_names(renderer) or should_stop:
         return draft
     if len(renderer.unwrapped) >= WRAPPERS_MAX:
         cause = f"more than {WRAPPERS_MAX} wrappers generate each other"
         raise Refused(f"use {draft.label}", cause, "give the shipper's own wrapper")
 
     inner = renderer.for_generated_wrapper(draft.label, release)
-    generated = inner.build_draft(unwrap(renderer.files, inner), draft.label)
+    inner_manifests = unwrap(renderer.files, inner)
+    generated = inner.build_draft(inner_manifests, draft.label)
+
+    # The user has given the outer input, so its files and its kind still describe the result.
     generated.content += draft.content
     if draft.kind == "chart":
         generated.kind = "chart"
     return _follow_wrappers(generated, inner)
 
 
-def _read_chart(renderer: Renderer) -> Draft:
+def _read_plain_chart(renderer: Renderer) -> Draft:
     source = renderer.user_input
     chart = renderer.user_chart
     if not source.values and any(exists(Path(chart, name)) for name in FLEET_NAMES):
@@ -180,10 +206,17 @@ def _read_chart(renderer: Renderer) -> Draft:
         release.namespace = namespaces.pop()
     draft = renderer.build_draft([renderer.render_shipper(release)], release.label)
 
-    # A chart may render random values, so its files make a better digest than its output.
     if is_local(chart):
-        draft.content = list(chart_content(Path(chart)))
-        for config_map in draft.of_kind("ConfigMap"):
-            draft.content += [text.encode() for text in config_map.get("data", {}).values()]
-        draft.content += [file.text.encode() for file in renderer.user_values]
+        draft.content = _content_to_hash(Path(chart), draft, renderer.user_values)
     return draft
+
+
+def _content_to_hash(chart: Path, draft: Draft, values: Sequence[TextFile]) -> list[bytes]:
+    """Return what identifies a local chart in reports: its files, configs and values.
+
+    The rest of the output is left out, because a chart may render random values.
+    """
+    content = list(chart_content(chart))
+    for config_map in draft.of_kind("ConfigMap"):
+        content += [text.encode() for text in config_map.get("data", {}).values()]
+    return content + [file.text.encode() for file in values]

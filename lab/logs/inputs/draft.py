@@ -34,8 +34,8 @@ class Draft:
     label: str  # The input's name in messages, such as "the chart ./vector".
     name: str  # The shipper's name in reports, and in the objects that the lab adds.
     kind: InputKind
-    objects: list[Object]
-    content: list[bytes]  # The input's files, whose hash identifies it in reports.
+    objects: list[Object] = field(default_factory=list)
+    content: list[bytes] = field(default_factory=list)  # Their hash identifies the input.
     program: str = ""  # The shipper's program, if it is known before the objects are searched.
     file_labels: dict[str, str] = field(default_factory=dict)  # The user's names, by mounted path.
 
@@ -71,13 +71,13 @@ class Draft:
                 return item
         return None
 
-    def editable_entries(self, kind: str, namespace: str, name: str) -> dict[str, str]:
+    def ensure_entries(self, kind: str, namespace: str, name: str) -> dict[str, str]:
         """Return the text values of a Secret or a ConfigMap, which is created if it is missing."""
         item = self.find(kind, namespace, name)
         if item is None:
             item = new_object(kind, namespace, name)
             self.objects.append(item)
-            if name != self.lab_secret_name:
+            if name != self.lab_secret_name:  # The input cannot be expected to have that one.
                 self.substitutions.append(f"The input has no {kind} {name}, so the lab creates it.")
 
         entries: dict[str, str] = item.setdefault(text_field(kind), {})

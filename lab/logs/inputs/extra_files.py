@@ -5,7 +5,6 @@ missing Secret, or a *wrapper*: a file of Flux, Argo CD, helmfile or kustomize t
 """
 
 import shlex
-from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.text import TextFile
 from lab.logs.formats.yaml_files import yaml_tree
-from lab.logs.inputs import other_languages
+from lab.logs.inputs import other_languages, overlay
 from lab.logs.inputs.manifests import (
     KUSTOMIZATION_NAMES,
     YAML_SUFFIXES,
@@ -23,7 +22,6 @@ from lab.logs.inputs.manifests import (
     read_standard_input,
     read_text_file,
 )
-from lab.logs.inputs.overlay import exists
 from lab.logs.inputs.wrappers.helmfile import is_helmfile
 from lab.logs.inputs.wrappers.objects import wrappers_in
 
@@ -38,24 +36,18 @@ class ExtraFiles:
 
 
 def read_extra_files(source: ShipperInput) -> ExtraFiles:
-    """Read the files of `-f`. A folder counts as a wrapper, because it may be a kustomization."""
-    names = []
-    for entry in source.values:
-        if exists(paths.expand_user(entry)):
-            names.append(entry)
-        else:
-            names += entry.split(",")  # As for Helm, commas separate names.
-
+    """Read the files of `-f`, whose arguments are in `source.values`."""
     extra = ExtraFiles()
-    for name in names:
+    for name in _file_names(source.values):
         path = paths.expand_user(name)
-        if name and exists(path) and (path.is_dir() or path.name in KUSTOMIZATION_NAMES):
+        exists = bool(name) and overlay.exists(path)  # An empty name would mean the current folder.
+        if exists and (path.is_dir() or path.name in KUSTOMIZATION_NAMES):  # A kustomization.
             extra.wrappers.append(name)
             continue
 
         file = read_standard_input() if name == "-" else read_text_file(path, name)
         other_languages.refuse_other_language(file)
-        _refuse_config_part(file, path)
+        _refuse_unless_yaml(file, path)
         if is_helmfile(file) or wrappers_in([file]):
             extra.wrappers.append(name)
         elif _has_only_objects(file):
@@ -65,18 +57,28 @@ def read_extra_files(source: ShipperInput) -> ExtraFiles:
     return extra
 
 
+def _file_names(arguments: list[str]) -> list[str]:
+    """Split the arguments at commas, as Helm does, unless a file has a comma in its name."""
+    names = []
+    for argument in arguments:
+        if overlay.exists(paths.expand_user(argument)):
+            names.append(argument)
+        else:
+            names += argument.split(",")
+    return names
+
+
 def _has_only_objects(file: TextFile) -> bool:
+    """Tell manifests from values, which can also have a top-level key such as `apiVersion`."""
     required = {"apiVersion", "kind", "metadata"}
     return has_objects(file) and all(required <= set(item) for item in objects_in(file))
 
 
-def _refuse_config_part(file: TextFile, path: Path) -> None:
+def _refuse_unless_yaml(file: TextFile, path: Path) -> None:
     """Refuse a file of -f that is no YAML, such as a config's include or a script."""
-    if path.suffix.lower() in ("", ".gotmpl", *YAML_SUFFIXES):
+    has_yaml_suffix = path.suffix.lower() in ("", ".gotmpl", *YAML_SUFFIXES)
+    if has_yaml_suffix or _is_yaml_mapping_or_empty(file):
         return
-    with suppress(Refused):
-        if isinstance(yaml_tree(file), dict | None):
-            return
 
     raise Refused(
         f"use -f {file.label}",
@@ -84,3 +86,11 @@ def _refuse_config_part(file: TextFile, path: Path) -> None:
         "if the shipper mounts it, give the manifest of its ConfigMap, as from: kubectl create "
         f"configmap NAME --from-file={shlex.quote(file.label)} --dry-run=client -o yaml",
     )
+
+
+def _is_yaml_mapping_or_empty(file: TextFile) -> bool:
+    try:
+        tree = yaml_tree(file)
+    except Refused:
+        return False
+    return tree is None or isinstance(tree, dict)

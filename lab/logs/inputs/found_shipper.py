@@ -29,7 +29,7 @@ class FoundShipper:
 
 
 def choose_one(draft: Draft, shippers: list[FoundShipper]) -> FoundShipper:
-    """Return the shipper that runs on Linux and mounts the logs. Refuse a tie."""
+    """Choose a shipper. Prefer one that runs on Linux, then one that mounts logs. Refuse a tie."""
     best_rank = max(map(_rank, shippers))
     best = [shipper for shipper in shippers if _rank(shipper) == best_rank]
     if len(best) == 1:
@@ -43,13 +43,14 @@ def choose_one(draft: Draft, shippers: list[FoundShipper]) -> FoundShipper:
 
 def _rank(shipper: FoundShipper) -> tuple[bool, bool]:
     system = section(shipper.container.pod, "nodeSelector").get("kubernetes.io/os")
-    return system != "windows", mounts_pod_logs(shipper.container)
+    runs_on_linux = system != "windows"
+    return runs_on_linux, mounts_pod_logs(shipper.container)
 
 
 def _advice_for_tie(first: FoundShipper, *rivals: FoundShipper) -> str:
     """Suggest --program if it can tell the first shipper from all others."""
     program = first.program
-    if program == OTHER_PROGRAM:
+    if program == OTHER_PROGRAM:  # Its title may be "the program in IMAGE", which is no option.
         program = programs.other_program_title(first.container.spec["image"]).lower()
 
     has_twin = any((rival.program, rival.title) == (first.program, first.title) for rival in rivals)

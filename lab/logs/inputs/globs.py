@@ -16,20 +16,23 @@ def matches(pattern: str, path: str) -> bool:
     """Return whether a path matches a glob pattern, as /var/log/a/0.log does /var/**/*.{log,txt}.
 
     `*` stays within one folder, `**` spans any number of folders, and `{a,b}` offers a choice.
+    Only the first pair of braces between two slashes is expanded.
     """
-    names = path.split("/")
+    path_parts = path.split("/")
+    end = len(path_parts)
 
-    # Since `**` can end anywhere, keep every count of names that the parts so far can consume.
-    consumed = {0}
-    for part in pattern.split("/"):
-        if part == "**":
-            consumed = set(range(min(consumed), len(names) + 1))
+    # Since `**` can stop anywhere, keep all positions in the path that the pattern can reach so
+    # far. For a/b/c, the pattern a/**/c reaches {1}, then {1, 2, 3}, and then {3}.
+    positions = {0}
+    for pattern_part in pattern.split("/"):
+        if pattern_part == "**":
+            positions = set(range(min(positions), end + 1))
         else:
-            unfinished = consumed - {len(names)}
-            consumed = {count + 1 for count in unfinished if _matches_name(part, names[count])}
-        if not consumed:
+            before_end = [at for at in positions if at < end]
+            positions = {at + 1 for at in before_end if _matches_name(pattern_part, path_parts[at])}
+        if not positions:
             return False
-    return len(names) in consumed
+    return end in positions
 
 
 def _matches_name(part: str, name: str) -> bool:

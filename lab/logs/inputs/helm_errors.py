@@ -26,47 +26,60 @@ _DOWNLOAD_ERROR = re.compile(
     r"|Get \"|Error: repo "
 )
 _NOISE_IN_ERROR = re.compile(r"Use --debug|WARNING|level=(?:WARN|ERROR)")
+_QUOTED_VALUE = re.compile(r"map\[.*|`[^`]*`")
+"""Go prints a value of the wrong type as `map[key:value]`, and quotes the start of a value that it
+cannot convert. Both may show a secret."""
+_LINES_MAX = 12
+_CHARACTERS_MAX = 1500
+_LINE_INDENT = " " * 9  # This sets Helm's further lines off from the lab's own message.
 
 
 def helm_error(release: Release, stderr: str) -> Refused:
     """Return the error for a failed command of Helm, without any secret."""
-    message = redact(_short_message(stderr), _secrets_of(release))
-    advice = _advice_for(release, stderr)
-    cause = f"helm: {without_login(message)}"
-    return Refused(f"render {release.label}", cause, without_login(advice))
+    message = _QUOTED_VALUE.sub("...", _first_lines(stderr))[:_CHARACTERS_MAX]
+    message = redact(message, _secrets_of(release))
+
+    # The advice quotes no values, but the chart's URL may have a login there too.
+    advice = without_login(_advice_for(release, stderr))
+    return Refused(f"render {release.label}", f"helm: {without_login(message)}", advice)
 
 
-def _short_message(stderr: str) -> str:
+def _first_lines(stderr: str) -> str:
     lines = [line for line in stderr.splitlines() if line.strip()]
     lines = [line for line in lines if not _NOISE_IN_ERROR.match(line)]
-    message = "\n         ".join(lines[:12]).removeprefix("Error: ")
-
-    # Go prints a value of the wrong type as `map[key:value]`, and quotes the start of a value
-    # that it cannot convert. Both may show a secret.
-    return re.sub(r"map\[.*|`[^`]*`", "...", message)[:1500]
+    return f"\n{_LINE_INDENT}".join(lines[:_LINES_MAX]).removeprefix("Error: ")
 
 
 def _secrets_of(release: Release) -> set[str]:
+    """Return the values that are named like credentials, and all others that could be one."""
     secrets = set(release.secrets)
     for file in release.values:
         secrets.update(credentials_in_tree(yaml_documents(file)))
-    secrets |= possible_secrets([yaml_config(file) for file in release.values])
-
+        secrets |= possible_secrets(yaml_config(file))
     for _, assignment in release.settings:
-        key, _, value = assignment.partition("=")
-        secrets.update(credentials_in_tree({key: value}))
-
-        # Helm splits `a=b,c` at the comma, and its error then quotes the piece `c`.
-        pieces = assignment.split(",")
-        values_of_pieces = [piece.rpartition("=")[2] for piece in pieces]
-        secrets |= possible_secrets([value, *values_of_pieces])
-        secrets.update(piece for piece in pieces[1:] if "=" not in piece)
+        secrets |= _secrets_in_assignment(assignment)
     return secrets
 
 
+def _secrets_in_assignment(assignment: str) -> set[str]:
+    key, _, value = assignment.partition("=")
+    secrets = {*credentials_in_tree({key: value}), *possible_secrets(value)}
+
+    # Helm splits `a=b,c=d` at the commas, so each piece can have its own value.
+    first_piece, *later_pieces = assignment.split(",")
+    secrets |= possible_secrets(
+        [piece.rpartition("=")[2] for piece in (first_piece, *later_pieces)]
+    )
+
+    # In `password=ab,cd`, Helm's error quotes `cd`, which is a part of the value however short.
+    return secrets | {piece for piece in later_pieces if "=" not in piece}
+
+
 def _advice_for(release: Release, stderr: str) -> str:
-    if release.advice and not release.is_local and _DOWNLOAD_ERROR.search(stderr):
-        return release.advice
+    # A release from Flux or a similar tool has its own advice for a failed download, which wins.
+    download_advice = release.advice
+    if download_advice and not release.is_local and _DOWNLOAD_ERROR.search(stderr):
+        return download_advice
 
     chart = shown_path(Path(release.chart)) if release.is_local else release.chart
     for phrase, advice in _ADVICE_BY_PHRASE.items():

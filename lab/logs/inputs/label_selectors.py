@@ -21,28 +21,32 @@ _POSITIVE_REQUIREMENT = re.compile(
 
 
 def missing_options(path: LogPath, writers: WriterPods) -> list[str]:
-    """Return the options that the writers need to match a path, as in `["--writer-label a=b"]`."""
-    pod_labels = _missing_labels(path.filters.pod_labels, writers.all_labels)
-    namespace_labels = _missing_labels(path.filters.namespace_labels, writers.all_namespace_labels)
+    """Return the options with which the writers pass the selectors of a config's file input.
 
-    options = ["--writer-label " + shlex.quote(f"{key}={value}") for key, value in pod_labels]
-    for key, value in namespace_labels:
+    For the pod selector `team=shop`, that is `["--writer-label team=shop"]`.
+    """
+    selectors = path.filters
+    for_pods = _missing_labels(selectors.pod_labels, writers.all_labels)
+    for_namespace = _missing_labels(selectors.namespace_labels, writers.all_namespace_labels)
+
+    options = ["--writer-label " + shlex.quote(f"{key}={value}") for key, value in for_pods]
+    for key, value in for_namespace:
         if key == _NAMESPACE_NAME_LABEL:
             options.append(f"--writer-namespace {value}")
         else:
             options.append(f"--writer-namespace-label {key}={value}")
 
     # In its own namespace, the lab finds its pods by the name label, so the writers must move.
-    stays_in_lab = writers.namespace == LAB_NAMESPACE and not namespace_labels
-    sets_name = any(option.startswith(f"--writer-label {NAME_LABEL}=") for option in options)
-    if sets_name and stays_in_lab:
+    # Either option for the namespace already moves them.
+    stays_in_lab = writers.namespace == LAB_NAMESPACE and not for_namespace
+    if stays_in_lab and any(key == NAME_LABEL for key, _ in for_pods):
         options.append(f"--writer-namespace {LABELLED_NAMESPACE}")
     return options
 
 
 def _missing_labels(selector: str, labels: Mapping[str, str]) -> list[tuple[str, str]]:
     """Return the labels to add so that a selector matches: `[("team", "a")]` for `team in (a)`."""
-    # The values in `notin (a, b, c)` must not be taken for requirements.
+    # In `team notin (a, b, c)`, b would look like a required key. `team!=` matches nothing below.
     selector = re.sub(r"\snotin\s*\([^)]*\)", "!=", selector)
 
     missing = []

@@ -1,10 +1,12 @@
 """Finds the files that a config refers to, if the config comes without manifests.
 
 The config names its includes by their paths in the container, but they lie beside it on the user's
-disk. `LocalFiles` maps one to the other. It serves a config's parser in place of a `Container`.
+disk. `LocalFiles` maps one to the other. It implements the protocol `Files` of
+`lab.logs.formats.reader`, through which a parser opens files.
 """
 
 import posixpath
+from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -29,8 +31,10 @@ class LocalFiles:
         if pattern == self.main.path:
             return [self.files_by_path.setdefault(pattern, self.main)]
 
-        for local_pattern, container_folder in self._local_patterns(pattern).items():
-            if files := self._read(local_pattern, container_folder):
+        for local_pattern, container_folder in self._local_patterns(pattern):
+            files = self._read_and_remember(local_pattern, container_folder)
+            self._check_total_size()
+            if files:
                 return files
         return []
 
@@ -39,42 +43,44 @@ class LocalFiles:
         return False
 
     def missing_object(self, path: str) -> str:  # noqa: ARG002
-        """Return an empty text, because a config that comes alone has no mounts."""
+        """Name no missing Secret or ConfigMap, because a config that comes alone mounts none."""
         return ""
 
-    def _local_patterns(self, pattern: str) -> dict[str, str]:
-        """Return the local patterns to try, each with the container's folder that it starts in."""
+    def _local_patterns(self, pattern: str) -> Iterator[tuple[str, str]]:
+        """Yield the local patterns to try, each with the container's folder that it starts in."""
         main_folder = posixpath.dirname(self.main.path)
         relative = posixpath.relpath(pattern, main_folder)
-        folder_by_pattern = {relative: main_folder}
+        yield relative, main_folder
         if not relative.startswith(".."):
-            return folder_by_pattern
+            return
 
-        # The config may name a file's place in production, although it lies next to it in git.
-        # So /etc/app/a.conf is also tried as etc/app/a.conf, app/a.conf and a.conf.
+        # The config may name a file's place in production, although it lies next to it in git. So
+        # /etc/app/a.conf is tried as etc/app/a.conf in /, app/a.conf in /etc, and a.conf.
         parts = pattern.strip("/").split("/")
-        for start in range(len(parts)):
-            folders = parts[:start]
-            tail = parts[start:]
-            is_bare_wildcard = folders and len(tail) == 1 and "*" in tail[0]
-            if not is_bare_wildcard:  # A wildcard is never tried without its folder.
-                folder_by_pattern["/".join(tail)] = "/" + "/".join(folders)
-        return folder_by_pattern
+        for depth in range(len(parts)):
+            container_folder = "/" + "/".join(parts[:depth])
+            rest = "/".join(parts[depth:])
+            is_bare_wildcard = depth > 0 and "*" in rest and "/" not in rest
+            if not is_bare_wildcard:  # `*.conf` without its folder would match unrelated files.
+                yield rest, container_folder
 
-    def _read(self, local_pattern: str, container_folder: str) -> list[TextFile]:
+    def _read_and_remember(self, local_pattern: str, container_folder: str) -> list[TextFile]:
         files = []
         for local_path in self._glob(local_pattern):
             relative = local_path.relative_to(self.folder).as_posix()
-            path = posixpath.normpath(posixpath.join(container_folder, relative))
+            container_path = posixpath.normpath(posixpath.join(container_folder, relative))
             label = str(local_path)
             text = read_text_file(local_path, label, CONFIG_BYTES_MAX).text
-            files.append(self.files_by_path.setdefault(path, TextFile(path, label, text)))
 
+            self.files_by_path.setdefault(container_path, TextFile(container_path, label, text))
+            files.append(self.files_by_path[container_path])
+        return files
+
+    def _check_total_size(self) -> None:
         total_bytes = sum(len(file.text.encode()) for file in self.files_by_path.values())
         if total_bytes > CONFIG_BYTES_MAX:
             cause = f"its files have more than {CONFIG_BYTES_MAX:,} bytes"
             raise Refused(f"read {self.main.label}", cause, "include fewer files")
-        return files
 
     def _glob(self, pattern: str) -> list[Path]:
         if not pattern.strip("."):  # "." and ".." are folders.

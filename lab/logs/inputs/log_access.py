@@ -10,8 +10,8 @@ from enum import IntEnum
 from lab.logs.formats.text import Text, TextFile
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.globs import is_within
-from lab.logs.inputs.logs import NODE_LOG_FOLDERS, PODS_FOLDER
 from lab.logs.inputs.programs import shipper_title
+from lab.logs.inputs.writer_logs import NODE_LOG_FOLDERS, PODS_FOLDER
 
 # The config of Grafana Alloy consists of components, such as `loki.write "default" {`.
 _ALLOY_COMPONENT = re.compile(
@@ -21,13 +21,16 @@ _ALLOY_LOG_SOURCE = re.compile(
     r"(?m)^\s*(?:loki\.source\.(?:file|docker)\s|otelcol\.receiver\.file_?log|import\.|remotecfg)"
 )
 """These components read log files, or load further config that the lab cannot see."""
-THROUGH_API = re.compile(r"(?m)^\s*loki\.source\.(?:kubernetes|podlogs)\s")
+ALLOY_API_SOURCE = re.compile(r"(?m)^\s*loki\.source\.(?:kubernetes|podlogs)\s")
 """These components follow the pods' logs through the API server."""
-_ONE_READER_PER_POD = re.compile(
-    r"spec\.nodeName"  # A field selector,
-    r"|\bclustering\s*\{\s*enabled\s*=\s*true"  # clustering,
-    # or a relabeling rule that keeps the pods of one node.
-    r"|rule\s*\{(?=[^}]*__meta_kubernetes_pod_node_name)(?=[^}]*action\s*=\s*\"keep(?:equal)?\")"
+
+# With any of these, each instance of Alloy reads only some of the pods.
+_ALLOY_NODE_SELECTOR = re.compile(r"spec\.nodeName")  # field = "spec.nodeName=" + ...
+_ALLOY_CLUSTERING = re.compile(r"\bclustering\s*\{\s*enabled\s*=\s*true")
+_ALLOY_NODE_RULE = re.compile(
+    r"rule\s*\{"  # A relabeling rule that has, in any order,
+    r"(?=[^}]*__meta_kubernetes_pod_node_name)"  # the node's name as its source label,
+    r"(?=[^}]*action\s*=\s*\"keep(?:equal)?\")"  # and `action = "keep"`.
 )
 
 
@@ -43,36 +46,40 @@ class LogAccess(IntEnum):
 def log_access(container: Container) -> LogAccess:
     """Return how clearly a container shows that it reads the pods' logs."""
     text = settings_text(container)
-    if THROUGH_API.search(text):
+    if ALLOY_API_SOURCE.search(text):
         return LogAccess.CERTAIN
-    if _is_alloy_without_log_source(text):
+    if _is_alloy_for_other_data(text):
         return LogAccess.NONE
 
-    has_log_folder = any(map(_is_log_folder, _node_folders(container)))
-    if not has_log_folder and not mounts_pod_logs(container):
-        return LogAccess.NONE
+    mounts_log_folder = any(map(_is_log_folder, _node_folders(container)))
+    mounts_folder_above_logs = not mounts_log_folder and mounts_pod_logs(container)
+    is_known_shipper = bool(shipper_title(container.spec["image"]))
+    config_names_pod_logs = bool(re.search(r"/log/(?:pods|containers)\b", text))
 
-    is_known_shipper = has_log_folder and shipper_title(container.spec["image"])
-    if is_known_shipper or re.search(r"/log/(?:pods|containers)\b", text):
-        return LogAccess.CERTAIN
-    return LogAccess.LOG_FOLDER if has_log_folder else LogAccess.WHOLE_NODE
+    if mounts_log_folder:
+        is_certain = is_known_shipper or config_names_pod_logs
+        return LogAccess.CERTAIN if is_certain else LogAccess.LOG_FOLDER
+    if mounts_folder_above_logs:
+        return LogAccess.CERTAIN if config_names_pod_logs else LogAccess.WHOLE_NODE
+    return LogAccess.NONE
 
 
 def mounts_pod_logs(container: Container) -> bool:
     """Return whether the container can see the pods' log files."""
-    return any(is_within(PODS_FOLDER, folder) for folder in _node_folders(container))
+    return any(is_within(PODS_FOLDER, folder=mounted) for mounted in _node_folders(container))
 
 
 def reads_through_api(container: Container) -> bool:
     """Return whether the container gets the pods' logs from the API server."""
-    return bool(THROUGH_API.search(settings_text(container)))
+    return bool(ALLOY_API_SOURCE.search(settings_text(container)))
 
 
 def access_warning(container: Container) -> str | None:
     """Return a warning if the container will send each line several times, or none at all."""
     text = settings_text(container)
-    uses_api = THROUGH_API.search(text)
-    if uses_api and not _ONE_READER_PER_POD.search(text):
+    uses_api = ALLOY_API_SOURCE.search(text)
+    limits = (_ALLOY_NODE_SELECTOR, _ALLOY_CLUSTERING, _ALLOY_NODE_RULE)
+    if uses_api and not any(limit.search(text) for limit in limits):
         return (
             "Each Alloy reads the pods of all nodes through the API server, so each line is "
             "sent once per node, and the other instances hide the loss of one. "
@@ -88,7 +95,7 @@ def access_warning(container: Container) -> str | None:
 
 
 def settings_text(container: Container) -> str:
-    """Return the container's mounted files, arguments and plain variables as one text to search."""
+    """Return the container's mounted files, its arguments and its literal `env` as one text."""
     lines = [line for file in container.files() for line in code_lines(file)]
     env = container.spec.get("env", ())
     variables = [f"{entry['name']}={entry.get('value', '')}" for entry in env]
@@ -96,19 +103,22 @@ def settings_text(container: Container) -> str:
 
 
 def code_lines(file: TextFile) -> list[Text]:
-    """Return a file's lines without comments, which in Alloy's configs start with `//`."""
+    """Return a file's lines without `#` comments, which `lines` skips, or Alloy's `//` comments."""
     return [line for line in file.lines() if not line.lstrip().startswith("//")]
 
 
-def _is_alloy_without_log_source(text: str) -> bool:
+def _is_alloy_for_other_data(text: str) -> bool:
     if not _ALLOY_COMPONENT.search(text) or _ALLOY_LOG_SOURCE.search(text):
         return False
-    # A config that writes to Loki without naming any source is not ruled out.
-    return "loki.source." in text or "loki.write" not in text
+
+    # No source reads log files. But a config that writes to Loki without any source is unclear.
+    has_other_sources = "loki.source." in text
+    writes_to_loki = "loki.write" in text
+    return has_other_sources or not writes_to_loki
 
 
-def _is_log_folder(folder: str) -> bool:
-    return folder == "/var/log" or any(is_within(folder, logs) for logs in NODE_LOG_FOLDERS)
+def _is_log_folder(path: str) -> bool:
+    return path == "/var/log" or any(is_within(path, folder=logs) for logs in NODE_LOG_FOLDERS)
 
 
 def _node_folders(container: Container) -> list[str]:

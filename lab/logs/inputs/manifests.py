@@ -1,7 +1,8 @@
 """Reads the user's files or standard input, and parses the Kubernetes objects in them.
 
 `objects_in` returns the objects as they are written. `draft_of_files` also checks and normalises
-them, so that later steps can rely on their fields.
+them, so that later steps can rely on their fields. Files are read through `overlay`, so that
+`lab shipper fix` can try a patch without writing it.
 """
 
 import base64
@@ -55,11 +56,14 @@ def read_standard_input() -> TextFile:
 
 
 def _read_bytes(path: Path) -> bytes:
+    """Read just enough to tell whether a file exceeds even the highest limit."""
     return overlay.read_bytes(path, INPUT_BYTES_MAX + 1)
 
 
-_read_pipe = functools.cache(_read_bytes)
-"""A pipe can be read only once, so its content is kept."""
+@functools.cache
+def _read_pipe(path: Path) -> bytes:
+    """Read a pipe and keep its content, because it can be read only once."""
+    return _read_bytes(path)
 
 
 def _as_text_file(raw: bytes, label: str, bytes_max: int) -> TextFile:
@@ -104,22 +108,16 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
 
     A later object replaces one of the same name, as with kubectl.
     """
-    draft = Draft(label, "shipper", kind, [], [file.text.encode() for file in files])
+    draft = Draft(label, name="shipper", kind=kind, content=[file.text.encode() for file in files])
     by_identity: dict[tuple[str, str, str], Object] = {}
     for file in files:
-        items = _flatten_lists(_without_nulls(_documents(file)))
-        for number, item in enumerate(items, 1):
-            _drop_encrypted_values(item, file, draft)
-            _name_after_prefix(section(item, "metadata"))
-            check_shape(item, f"{file.label}, object {number}")
-
+        for item in _checked_objects(file, draft):
             if identity(item) in by_identity:
                 draft.left_out.append(
                     f"An earlier {title(item)} is left out, "
                     f"because the one in {file.label} replaces it."
                 )
-            is_secret = item["kind"] == "Secret"
-            by_identity[identity(item)] = _with_text_values(item) if is_secret else item
+            by_identity[identity(item)] = item
 
     draft.objects = list(by_identity.values())
     if not draft.objects:
@@ -128,6 +126,15 @@ def draft_of_files(files: Sequence[TextFile], label: str, kind: InputKind = "man
     if daemon_sets := draft.of_kind("DaemonSet"):
         draft.name = dns_label(daemon_sets[0]["metadata"]["name"])
     return draft
+
+
+def _checked_objects(file: TextFile, draft: Draft) -> Iterator[Object]:
+    items = _flatten_lists(_without_nulls(_documents(file)))
+    for number, item in enumerate(items, 1):
+        _drop_encrypted_values(item, file, draft)
+        _fill_name_from_generate_name(section(item, "metadata"))
+        check_shape(item, f"{file.label}, object {number}")
+        yield _with_text_values(item) if item["kind"] == "Secret" else item
 
 
 def _documents(file: TextFile) -> list[Any]:
@@ -163,8 +170,7 @@ def _drop_encrypted_values(item: Any, file: TextFile, draft: Draft) -> None:
         )
 
 
-def _name_after_prefix(metadata: Object) -> None:
-    """Give an object with `generateName: setup-` the name `setup`."""
+def _fill_name_from_generate_name(metadata: Object) -> None:
     if "generateName" in metadata:
         metadata.setdefault("name", str(metadata["generateName"]).rstrip("-"))
 
@@ -175,11 +181,14 @@ def _with_text_values(secret: Object) -> Object:
     binary = {}
     for key, encoded in secret.get("data", {}).items():
         try:
-            texts[key] = base64.b64decode("".join(encoded.split()), validate=True).decode()
-        except UnicodeDecodeError:
-            binary[key] = encoded
+            raw = base64.b64decode("".join(encoded.split()), validate=True)
         except ValueError:
             continue  # A deployment tool fills in this placeholder, so the key counts as missing.
+
+        try:
+            texts[key] = raw.decode()
+        except UnicodeDecodeError:
+            binary[key] = encoded
     return secret | {"data": binary, "stringData": texts | secret.get("stringData", {})}
 
 

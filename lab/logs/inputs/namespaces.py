@@ -17,9 +17,11 @@ from lab.logs.writer_pods import DNS_LABEL, LAB_NAMESPACE
 def assign_namespaces(draft: Draft, chosen: str) -> None:
     """Give each object a namespace, and move those from the lab's own namespace to another.
 
-    The default is the `chosen` one, or else the release's, or else the one that the objects imply.
+    The default is the `chosen` one, or else the release's, or else the one that the objects imply,
+    or else shipper-NAME.
     """
     fallback = f"shipper-{draft.name}"
+    # A release that names no namespace has been rendered for the same fallback.
     of_release = "" if draft.namespace == fallback else draft.namespace
     default = chosen or of_release or _implied_namespace(draft) or fallback
     _refuse_same_names(draft, default)
@@ -54,27 +56,41 @@ def _binding_subjects(draft: Draft) -> list[Object]:
 
 
 def _implied_namespace(draft: Draft) -> str | None:
-    """Return the namespace that the input expects for the objects without one, if that is clear."""
-    subjects = _binding_subjects(draft)
-    unplaced = [item for item in draft.of_kind("DaemonSet") if not namespace_of(item)]
-    account_names = {service_account_name(pod_spec(item)) for item in unplaced}
-    accounts = [subject for subject in subjects if subject.get("kind") == "ServiceAccount"]
-    applications = [item for item in draft.objects if item["apiVersion"].startswith("argoproj.io/")]
+    """Return the namespace that the input expects for the objects without one, if that is clear.
 
-    shipper_accounts = [account for account in accounts if account["name"] in account_names]
-    all_metadata = [item["metadata"] for item in draft.objects if item not in applications]
-    argo_destinations = [section(item, "spec", "destination") for item in applications]
-
-    # The first of these hints whose entries name exactly one namespace decides.
-    taken = _namespaces_with_same_names(draft)
-    for entries in (shipper_accounts, all_metadata + subjects, argo_destinations):
-        namespaces = {str(entry["namespace"]) for entry in entries if entry.get("namespace")}
-        if len(namespaces) == 1 and not namespaces & taken:
+    The first hint that names exactly one namespace decides, unless objects would collide there.
+    """
+    colliding = _namespaces_with_collisions(draft)
+    for hint in (_bound_shipper_accounts, _all_references, _argo_destinations):
+        namespaces = {str(entry["namespace"]) for entry in hint(draft) if entry.get("namespace")}
+        if len(namespaces) == 1 and not namespaces & colliding:
             return namespaces.pop()
     return None
 
 
-def _namespaces_with_same_names(draft: Draft) -> set[str]:
+def _bound_shipper_accounts(draft: Draft) -> list[Object]:
+    """Return the role bindings' subjects for the accounts of DaemonSets without a namespace."""
+    unplaced = [item for item in draft.of_kind("DaemonSet") if not namespace_of(item)]
+    names = {service_account_name(pod_spec(item)) for item in unplaced}
+    accounts = [item for item in _binding_subjects(draft) if item.get("kind") == "ServiceAccount"]
+    return [account for account in accounts if account["name"] in names]
+
+
+def _all_references(draft: Draft) -> list[Object]:
+    """Return all subjects and metadata, except Argo CD's, which has a namespace of its own."""
+    metadata = [item["metadata"] for item in draft.objects if not _is_of_argo(item)]
+    return metadata + _binding_subjects(draft)
+
+
+def _argo_destinations(draft: Draft) -> list[Object]:
+    return [section(item, "spec", "destination") for item in draft.objects if _is_of_argo(item)]
+
+
+def _is_of_argo(item: Object) -> bool:
+    return str(item["apiVersion"]).startswith("argoproj.io/")
+
+
+def _namespaces_with_collisions(draft: Draft) -> set[str]:
     """Return the namespaces in which an object without a namespace would replace another one."""
     identities = [identity(item) for item in draft.objects if item["kind"] not in CLUSTER_KINDS]
     unplaced = {(kind, name) for kind, namespace, name in identities if not namespace}
@@ -94,7 +110,8 @@ def _refuse_same_names(draft: Draft, namespace: str) -> None:
         placed = draft.find(kind, namespace, name)
         if unplaced is None or placed is None:
             continue
-        if unplaced | {"metadata": None} != placed | {"metadata": None}:  # Ignore the metadata.
+        has_same_content = {**unplaced, "metadata": None} == {**placed, "metadata": None}
+        if not has_same_content:
             raise Refused(
                 f"use {draft.label}",
                 f"it has two different objects for the {kind} {name} in the namespace "

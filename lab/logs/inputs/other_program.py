@@ -17,7 +17,7 @@ from lab.logs.formats.reader import TLS_PATH, Reader, Surroundings
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import Text, mistake
 from lab.logs.formats.urls import Url, parse_url, urls_in
-from lab.logs.inputs import address_variables as addresses
+from lab.logs.inputs import address_variables
 from lab.logs.inputs.address_variables import AddressVariable
 from lab.logs.inputs.ca_files import find_ca_files
 from lab.logs.inputs.container import Container
@@ -39,8 +39,6 @@ _ALLOY_ENV_CALL = re.compile(r'(?:" ?\+ ?)?\b(?:sys\.)?env\("(\w+)"\)(?: ?\+ ?")
 
 
 class _Destination(NamedTuple):
-    """Holds a server's URL, both as it is written and parsed, and the kind of server."""
-
     text: Text
     url: Url
     kind: OutputKind
@@ -59,19 +57,10 @@ def read_destinations(
 
     if options:
         lines = list(_expanded_lines(container, variables))
-        for option in options:
-            destination = _add_destination_option(reader, option, lines)
-            if not any(destination.url.host in line.lower() for line in lines):
-                _point_variable_at(destination, unset, variables, settings)
-        settings.warnings += _unset_warnings(unset, variables)
+        _add_given_destinations(reader, options, lines, unset, variables)
     else:
-        # Looking up an unset address gives it a made-up URL, which the search then finds.
-        for address in unset:
-            if address.kind:
-                variables.get(address.name, address.role, None)
+        _invent_addresses(unset, variables, settings)  # The search then finds these URLs too.
         lines = list(_expanded_lines(container, variables))
-        of_unknown_kind = [address for address in unset if not address.kind]
-        settings.warnings += _unset_warnings(of_unknown_kind, variables)
         _add_urls_in(lines, reader)
 
     if any(address.tls for output in settings.http_outputs for address in output.addresses):
@@ -88,34 +77,54 @@ def unset_addresses_of(
     container: Container, variables: ContainerVariables
 ) -> list[AddressVariable]:
     """Return the variables without a value that the container uses as a server's address."""
-    return addresses.unset_addresses(list(_written_lines(container, variables)), variables)
+    return address_variables.unset_addresses(list(_written_lines(container, variables)), variables)
 
 
-def _point_variable_at(
-    destination: _Destination,
-    unset: list[AddressVariable],
+def _add_given_destinations(
+    reader: Reader,
+    options: Sequence[str],
+    lines: Sequence[Text],
+    unset: Sequence[AddressVariable],
     variables: ContainerVariables,
-    settings: Settings,
 ) -> None:
-    """Give a destination's URL to a variable that fits, and remove that from `unset`."""
-    _, url, kind = destination
-    if kind != "kafka" and (variable := addresses.variable_for_server(unset, variables, kind)):
-        variables.set_address(variable.name, variable.value_for(url, kind))
-        unset.remove(variable)
-    else:
-        settings.warnings.append(
-            f"The input does not name {url.host}, and --destination changes no config. "
-            "Unless the image sends there, no line arrives."
-        )
+    """Add each `--destination`. If the input does not name its host, an unset variable gets it."""
+    warnings = reader.settings.warnings
+    still_unset = list(unset)
+    for option in options:
+        _, url, kind = _add_destination_option(reader, option, lines)
+        if any(url.host in line.lower() for line in lines):
+            continue
+
+        variable = None
+        if kind != "kafka":
+            variable = address_variables.variable_for_server(still_unset, variables, kind)
+        if variable:
+            variables.set_address(variable.name, variable.value_for(url, kind))
+            still_unset.remove(variable)
+        else:
+            warnings.append(
+                f"The input does not name {url.host}, and --destination changes no config. "
+                "Unless the image sends there, no line arrives."
+            )
+    warnings.extend(_unset_warning(variable.name, variables) for variable in still_unset)
 
 
-def _unset_warnings(unset: list[AddressVariable], variables: ContainerVariables) -> Iterator[str]:
-    for address in unset:
-        name = address.name
-        yield (
-            f"The address in {name.where} leads to no server, because {name} is not set. "
-            f"If the pods' logs go there, give it a value: {variables.how_to_set(name)}"
-        )
+def _invent_addresses(
+    unset: Sequence[AddressVariable], variables: ContainerVariables, settings: Settings
+) -> None:
+    """Make up a value for each variable whose kind of server is known, and warn of the others."""
+    for variable in unset:
+        if variable.kind:
+            variables.get(variable.name, variable.role, default=None)  # This records a stand-in.
+        else:
+            settings.warnings.append(_unset_warning(variable.name, variables))
+
+
+def _unset_warning(name: Text, variables: ContainerVariables) -> str:
+    return (
+        f"The address in {name.where} leads to no server, because {name} is not set. "
+        f"If the pods' logs go there, give it a value: {variables.how_to_set(name)}"
+    )
 
 
 def _add_assumptions(settings: Settings) -> None:
@@ -145,21 +154,21 @@ def _written_lines(container: Container, variables: ContainerVariables) -> Itera
 
 def _expanded_lines(container: Container, variables: ContainerVariables) -> Iterator[Text]:
     """Yield the lines of files, arguments and variables, with the variables' values filled in."""
-    chosen = {name: choice.value for name, choice in variables.chosen.items()}
-    values = variables.plain_values() | chosen
-    secrets = variables.all_values().keys() - values.keys()
+    invented = {name: choice.value for name, choice in variables.chosen.items()}
+    values = variables.plain_values() | invented
+    from_secrets = variables.values_from_secrets()
 
-    def value_of(variable: re.Match[str]) -> str:
-        name = addresses.variable_name(variable)
+    def value_of(match: re.Match[str]) -> str:
+        name = address_variables.variable_name(match)
         if name in values:
             return values[name]
         # A variable from a Secret stays as it is written, since the lab may replace its value.
-        if name in secrets or variable["default"] is None:
-            return variable[0]
-        return variable["default"]
+        if name in from_secrets or match["default"] is None:
+            return match[0]
+        return match["default"]
 
     for line in _written_lines(container, variables):
-        for part in addresses.VARIABLE.sub(value_of, line).splitlines():
+        for part in address_variables.VARIABLE.sub(value_of, line).splitlines():
             yield Text(part, line.where)
 
 
@@ -186,7 +195,12 @@ def _add_urls_in(lines: Sequence[Text], reader: Reader) -> None:
 
 
 def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
-    for line, kind_of_block in addresses.with_kind_of_block(lines):
+    """Yield the URLs whose kind of server is known. The most specific sign decides.
+
+    That is a path such as /loki/api/v1/push, then a block such as `loki.write` around the URL, and
+    then a port such as 3100.
+    """
+    for line, kind_of_block in address_variables.mark_loki_urls(lines):
         for text in urls_in(line):
             try:
                 url = parse_url(text)
@@ -238,22 +252,33 @@ def _parse_option(option: str) -> _Destination:
 def _add_http_output(reader: Reader, destination: _Destination, lines: Sequence[Text]) -> None:
     text, url, kind = destination
 
-    # Hide both credentials of a URL such as https://me:password@host/push?token=abc.
+    # `url` has the decoded login, but the config has it as it is written.
     authority = text.partition("://")[2].partition("/")[0]
-    login = authority.rpartition("@")[0]
+    written_login = authority.rpartition("@")[0]
+
+    # Hide both credentials of a URL such as https://me:password@host/push?token=abc.
     tokens = re.findall(r"(?i)(?:token|key|password)=([^&]+)", url.path)
-    http.record_secrets(reader, url.password or url.user, login.partition(":")[2], *tokens)
+    http.record_secrets(reader, url.password or url.user, written_login.partition(":")[2], *tokens)
 
-    tls = url.tls
-    if tls is None:  # gRPC clients use TLS by default.
-        is_insecure = any(re.search(r"\binsecure\W+true\b|\binsecure\(\)", line) for line in lines)
-        tls = kind == "otlp-grpc" and not is_insecure
-    address = Text(f"{url.host}:{url.port}" if url.port else url.host, text.where)
-    output = http.HttpOutput(kind, address, tls=tls)
-
-    # The server demands a login only if it is written in a URL, where the lab does not replace it.
-    has_variable = "$" in login or "`" in login
-    if not has_variable and any(f"//{login}@" in line for line in lines):
+    host_and_port = Text(f"{url.host}:{url.port}" if url.port else url.host, text.where)
+    output = http.HttpOutput(kind, host_and_port, tls=_uses_tls(destination, lines))
+    if _is_literal_login(written_login, lines):
         output.user = url.user
         output.password = url.password
-    http.add_http_output(reader, Text(kind, text.where), {"host": address}, lambda: output)
+
+    # A parser passes an output's raw settings, and a callback to read them. This output is ready.
+    http.add_http_output(reader, Text(kind, text.where), {"host": host_and_port}, lambda: output)
+
+
+def _uses_tls(destination: _Destination, lines: Sequence[Text]) -> bool:
+    """Tell by the URL's scheme. Without one, only gRPC uses TLS, unless the config turns it off."""
+    if destination.url.tls is not None:
+        return destination.url.tls
+    is_insecure = any(re.search(r"\binsecure\W+true\b|\binsecure\(\)", line) for line in lines)
+    return destination.kind == "otlp-grpc" and not is_insecure
+
+
+def _is_literal_login(login: str, lines: Sequence[Text]) -> bool:
+    """Return whether a URL in the config spells out this login, so the server can demand it."""
+    has_variable = "$" in login or "`" in login
+    return not has_variable and any(f"//{login}@" in line for line in lines)

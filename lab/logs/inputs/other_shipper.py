@@ -20,7 +20,7 @@ from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.found_shipper import FoundShipper, choose_one
 from lab.logs.inputs.log_access import LogAccess, log_access, mounts_pod_logs
 from lab.logs.inputs.other_program import OPTION_EXAMPLE, read_destinations, unset_addresses_of
-from lab.logs.inputs.placeholders import placeholder_warnings
+from lab.logs.inputs.placeholders import check_placeholders
 from lab.logs.inputs.services import shipper_at
 from lab.logs.inputs.unsupported import operator_error
 from lab.logs.inputs.variables import ContainerVariables
@@ -39,43 +39,62 @@ class _Likeness(NamedTuple):
     has_files: bool
 
 
-def log_readers(draft: Draft, source: ShipperInput, skipped: Sequence[Object]) -> list[Container]:
-    """Return the DaemonSets' containers that seem to read logs. --program accepts weaker signs."""
-    access_min = LogAccess.WHOLE_NODE if source.program else LogAccess.LOG_FOLDER
+def log_readers(
+    draft: Draft, source: ShipperInput, tried_workloads: Sequence[Object]
+) -> list[Container]:
+    """Return the containers of the untried DaemonSets that seem to read logs."""
+    # With --program, even the weak sign of a mount of the whole node is enough.
+    weakest_sign = LogAccess.WHOLE_NODE if source.program else LogAccess.LOG_FOLDER
     containers = containers_of(draft, "DaemonSet")
-    untried = [container for container in containers if container.workload not in skipped]
-    return [container for container in untried if log_access(container) >= access_min]
+    untried = [container for container in containers if container.workload not in tried_workloads]
+    return [container for container in untried if log_access(container) >= weakest_sign]
 
 
 def find_other_shipper(
     draft: Draft, source: ShipperInput, readers: Sequence[Container], *, kafka_only: bool
 ) -> FoundShipper:
-    """Return the reader that is most like a shipper, and not a sidecar that shares its config."""
-    by_likeness: dict[_Likeness, list[FoundShipper]] = {}
-    for container in readers:
-        shipper = _as_other_program(container, source)
-        by_likeness.setdefault(_likeness(shipper, source), []).append(shipper)
-    best = max(by_likeness)
-    first = by_likeness[best][0]
+    """Return the reader that is most like a shipper, and not a sidecar that shares its config.
+
+    Raises:
+        Refused: it has no usable output, or has an equal rival. With `kafka_only` any such shipper
+            is refused, because an experiment needs a parsed config.
+    """
+    likeness, tied = _likeliest([_as_other_program(reader, source) for reader in readers], source)
 
     # If the signs are weak, an operator in the input is the likelier source of the shipper.
-    is_convincing = best.has_output and (best.access == LogAccess.CERTAIN or source.program)
+    is_convincing = likeness.has_output and (likeness.access == LogAccess.CERTAIN or source.program)
     if not is_convincing and (error := operator_error(draft)):
         raise error
+
+    # The first is checked before a tie is resolved, so that its own problem is reported first.
     if kafka_only:
         raise Refused(
             f"use {draft.label}",
-            f"the lab does not read the config of {first.title}, "
+            f"the lab does not read the config of {tied[0].title}, "
             "and an experiment needs a config with a Kafka output",
             f"{_NAME_THE_PROGRAM}; otherwise test it with `lab shipper test`",
         )
+    _check_config(tied[0], source, has_output=likeness.has_output)
+    return choose_one(draft, tied)
 
-    expands = _expands_variables(first)
-    first.settings.warnings.extend(placeholder_warnings(first.files, expands_variables=expands))
-    if not best.has_output:
-        raise _no_url_error(first, source)
-    refuse_unserved_outputs(first.settings, first.title, draft.label)
-    return choose_one(draft, by_likeness[best])
+
+def _likeliest(
+    shippers: Sequence[FoundShipper], source: ShipperInput
+) -> tuple[_Likeness, list[FoundShipper]]:
+    by_likeness: dict[_Likeness, list[FoundShipper]] = {}
+    for shipper in shippers:
+        by_likeness.setdefault(_likeness(shipper, source), []).append(shipper)
+    highest = max(by_likeness)
+    return highest, by_likeness[highest]
+
+
+def _check_config(shipper: FoundShipper, source: ShipperInput, *, has_output: bool) -> None:
+    """Warn of placeholders in the config, and refuse it unless the lab can serve an output."""
+    expands = _expands_variables(shipper)
+    shipper.settings.warnings.extend(check_placeholders(shipper.files, expands_variables=expands))
+    if not has_output:
+        raise _no_url_error(shipper, source)
+    refuse_unserved_outputs(shipper.settings, shipper.title, shipper.container.draft.label)
 
 
 def _as_other_program(container: Container, source: ShipperInput) -> FoundShipper:
@@ -86,8 +105,8 @@ def _as_other_program(container: Container, source: ShipperInput) -> FoundShippe
 
     image = container.spec["image"]
     configs = [file.text for file in files]
-    known_title = programs.shipper_title(image) or programs.other_program_title("", configs)
-    program_title = known_title or f"{programs.UNKNOWN_PROGRAM} {image}"
+    known_title = programs.shipper_title(image) or programs.title_by_config(configs)
+    program_title = known_title or f"{programs.UNKNOWN_PROGRAM_PREFIX} {image}"
     return FoundShipper(container, OTHER_PROGRAM, variables, settings, files, program_title)
 
 
@@ -107,6 +126,7 @@ def _likeness(shipper: FoundShipper, source: ShipperInput) -> _Likeness:
 def _expands_variables(shipper: FoundShipper) -> bool:
     """Return whether an other program may replace `${NAME}` in its config by itself."""
     if shipper.title == "Promtail":
+        # Its option -config.expand-env may be in the command, the arguments or a variable.
         return "expand-env" in str(shipper.container.spec)
     return shipper.title != "Alloy"
 
@@ -122,6 +142,6 @@ def _no_url_error(shipper: FoundShipper, source: ShipperInput) -> NoOutput:
 
     cause = f"{unread}, and finds no well-known URL in its files, arguments and variables"
     advice = f"name the server as the config has it, such as {OPTION_EXAMPLE}"
-    if not source.program and shipper.title.startswith(programs.UNKNOWN_PROGRAM):
+    if not source.program and shipper.title.startswith(programs.UNKNOWN_PROGRAM_PREFIX):
         advice += f"; or, {_NAME_THE_PROGRAM}"
     return NoOutput(tried, cause, advice)

@@ -71,7 +71,7 @@ def record(path: Path) -> None:
 
 
 def read_bytes(path: Path, bytes_max: int = -1) -> bytes:
-    """Record a file, and read it from the overlay or the disk. `bytes_max` limits the latter."""
+    """Return a file's whole content from the overlay, or else up to `bytes_max` from the disk."""
     record(path)
     if is_replaced(path):
         return replaced_files()[real_path(path)]
@@ -79,13 +79,14 @@ def read_bytes(path: Path, bytes_max: int = -1) -> bytes:
         return opened.read(bytes_max)
 
 
-def folder_for_program(folder: Path, copy: Path) -> Path:
+def folder_for_program(folder: Path, scratch_folder: Path) -> Path:
     """Return the folder to give to a program such as Helm, which cannot see the overlay.
 
-    If the overlay changes a file in `folder`, the changed folder is written to `copy`.
+    If the overlay changes a file in `folder`, the changed folder is written to `scratch_folder`.
     """
-    is_changed = replaced_files() and folder.is_dir() and any(map(is_replaced, folder.rglob("*")))
-    if not is_changed:
+    if not replaced_files() or not folder.is_dir():
+        return folder
+    if not any(is_replaced(path) for path in folder.rglob("*")):
         return folder
 
     def copy_file(source: str, target: str) -> None:
@@ -93,6 +94,10 @@ def folder_for_program(folder: Path, copy: Path) -> Path:
 
     skip_git = shutil.ignore_patterns(".git")
     shutil.copytree(
-        folder, copy, ignore=skip_git, copy_function=copy_file, ignore_dangling_symlinks=True
+        folder,
+        scratch_folder,
+        ignore=skip_git,
+        copy_function=copy_file,
+        ignore_dangling_symlinks=True,
     )
-    return copy
+    return scratch_folder

@@ -14,7 +14,7 @@ from lab.logs.deployment import Object
 from lab.logs.formats.text import listed, section, sections
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.draft import new_object, service_account_name
-from lab.logs.inputs.log_access import THROUGH_API, settings_text
+from lab.logs.inputs.log_access import ALLOY_API_SOURCE, settings_text
 
 _READ = ["get", "list", "watch"]
 METADATA_RULES = (
@@ -45,33 +45,45 @@ class _Permission(NamedTuple):
         return in_core_group and allows("resources", self.resource) and allows("verbs", self.verb)
 
 
-def _get(*resources: str) -> list[_Permission]:
+def _needs_get(*resources: str) -> list[_Permission]:
     return [_Permission("get", resource) for resource in resources]
 
 
-def _watch(*resources: str) -> list[_Permission]:
+def _needs_watch(*resources: str) -> list[_Permission]:
+    """Return the permissions for a watch, which begins with a list."""
     return [_Permission(verb, resource) for resource in resources for verb in ("list", "watch")]
 
 
+class _Feature(NamedTuple):
+    """Says what a config `needs` if its text matches `when`, and does not match `unless`."""
+
+    when: str
+    needs: list[_Permission]
+    unless: str | None = None
+
+
 _VECTOR_SOURCE = r"\btype\W+kubernetes_logs\b"
-_NEEDS_BY_PATTERN = {
+_FEATURES = (
     # Fluent Bit: "Name kubernetes", and "Use_Kubelet On"
-    r"(?im)\bname\W+kubernetes[\"']?\s*(?:$|[,}#])": _get("pods"),
-    r"(?i)\buse_?kubelet\W+(?:on|true|yes)\b": _get("nodes/proxy"),
-    # Vector: "type: kubernetes_logs", and the same without "insert_namespace_fields: false"
-    _VECTOR_SOURCE: _watch("pods", "nodes"),
-    rf"(?s)\A(?!.*\binsert_namespace_fields\W+false).*{_VECTOR_SOURCE}": _watch("namespaces"),
-    # The OpenTelemetry Collector: "k8sattributes" without "passthrough: true", or "k8s_observer"
-    r"(?s)\A(?!.*\bpassthrough\W+true).*\bk8s_?attributes\b|\bk8s_observer\b": _watch("pods"),
+    _Feature(r"(?im)\bname\W+kubernetes[\"']?\s*(?:$|[,}#])", _needs_get("pods")),
+    _Feature(r"(?i)\buse_?kubelet\W+(?:on|true|yes)\b", _needs_get("nodes/proxy")),
+    # Vector
+    _Feature(_VECTOR_SOURCE, _needs_watch("pods", "nodes")),
+    _Feature(
+        _VECTOR_SOURCE, _needs_watch("namespaces"), unless=r"\binsert_namespace_fields\W+false"
+    ),
+    # The OpenTelemetry Collector
+    _Feature(r"\bk8s_?attributes\b", _needs_watch("pods"), unless=r"\bpassthrough\W+true"),
+    _Feature(r"\bk8s_observer\b", _needs_watch("pods")),
     # Filebeat: "add_kubernetes_metadata", or "type: kubernetes"
-    r"\badd_kubernetes_metadata\b|\btype\W+kubernetes(?![\w./-])": _watch("pods"),
+    _Feature(r"\badd_kubernetes_metadata\b|\btype\W+kubernetes(?![\w./-])", _needs_watch("pods")),
     # Fluentd
-    r"@type\s+kubernetes_metadata\b": _get("pods", "namespaces"),
+    _Feature(r"@type\s+kubernetes_metadata\b", _needs_get("pods", "namespaces")),
     # Alloy, Promtail and vlagent
-    r"\bdiscovery\.kubernetes\s|\bkubernetes_sd_configs\b|-kubernetesCollector\b": _watch("pods"),
-    THROUGH_API.pattern: _get("pods", "pods/log"),
-}
-"""A config whose text matches a pattern needs the permissions beside it."""
+    _Feature(r"\bdiscovery\.kubernetes\s|\bkubernetes_sd_configs\b", _needs_watch("pods")),
+    _Feature(r"-kubernetesCollector\b", _needs_watch("pods")),
+    _Feature(ALLOY_API_SOURCE.pattern, _needs_get("pods", "pods/log")),
+)
 
 _SECRET_THROUGH_API = re.compile(r'(?m)^\s*remote\.kubernetes\.secret +"\w+" *\{([^}]*)')
 """This captures the body of Alloy's block `remote.kubernetes.secret "loki" { name = "login" }`."""
@@ -93,8 +105,10 @@ def grant_permissions(container: Container) -> list[str]:
     secret_blocks = _SECRET_THROUGH_API.findall(text)
     for block in secret_blocks:
         _supply_secret(container, block)
+
+    # The input's own account may read its Secret through a Role, which this check cannot see.
     if secret_blocks and account is None:
-        needed += _get("secrets")
+        needed += _needs_get("secrets")
 
     warnings = []
     if needed and not _has_token(container.pod, account or {}):
@@ -103,30 +117,10 @@ def grant_permissions(container: Container) -> list[str]:
             "so its requests fail."
         )
 
-    is_account_new = account is None and name != "default"
-    rules = list(_bound_rules(container, name))
-    if is_account_new:
-        _create_account(container, name)
-        rules += METADATA_RULES
-
-    missing = [need for need in needed if not any(map(need.is_allowed_by, rules))]
-    if missing or is_account_new:
-        granted = [*METADATA_RULES, *(permission.as_rule() for permission in missing)]
-        role_name = f"shipper-{draft.name}-lab"
-        draft.objects += cluster_role(role_name, granted, container.namespace, name)
-
-    # If the account is the lab's own, a missing permission is no mistake of the input.
-    if missing and (is_account_new or draft.kind == "config"):
-        draft.substitutions.append(
-            f"The ServiceAccount {name} may also {_describe(missing)}, which its config needs."
-        )
-    elif missing:
-        warnings.append(
-            f"The config needs permission to {_describe(missing)}, and no ClusterRoleBinding in "
-            f"the input gives it to the ServiceAccount {name} in the namespace "
-            f"{container.namespace}. The lab grants it; check that your cluster does too."
-        )
-    return warnings
+    if account is None and name != "default":
+        _create_account(container, name, needed)
+        return warnings
+    return warnings + _complete_account(container, name, needed)
 
 
 def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: str) -> list[Object]:
@@ -143,9 +137,10 @@ def cluster_role(name: str, rules: Sequence[Object], namespace: str, account: st
 
 def _needed_permissions(text: str) -> list[_Permission]:
     needed = []
-    for pattern, permissions in _NEEDS_BY_PATTERN.items():
-        if re.search(pattern, text):
-            needed += permissions
+    for feature in _FEATURES:
+        is_turned_off = feature.unless and re.search(feature.unless, text)
+        if re.search(feature.when, text) and not is_turned_off:
+            needed += feature.needs
     return list(dict.fromkeys(needed))
 
 
@@ -162,12 +157,52 @@ def _supply_secret(container: Container, block: str) -> None:
         )
 
 
-def _create_account(container: Container, name: str) -> None:
-    container.draft.objects.append(new_object("ServiceAccount", container.namespace, name))
-    container.draft.substitutions.append(
+def _create_account(container: Container, name: str, needed: Sequence[_Permission]) -> None:
+    """Create an account that may read the pods' metadata, and do whatever else is needed."""
+    draft = container.draft
+    draft.objects.append(new_object("ServiceAccount", container.namespace, name))
+    draft.substitutions.append(
         f"The input has no ServiceAccount {name}, so the lab creates it, "
         "with permission to read pods."
     )
+
+    missing = _not_allowed(needed, [*_bound_rules(container, name), *METADATA_RULES])
+    _grant(container, name, missing)
+    if missing:
+        draft.substitutions.append(_granted_sentence(name, missing))
+
+
+def _complete_account(container: Container, name: str, needed: Sequence[_Permission]) -> list[str]:
+    """Grant an existing account what it lacks. Return a warning if that is the input's mistake."""
+    missing = _not_allowed(needed, list(_bound_rules(container, name)))
+    if not missing:
+        return []
+
+    _grant(container, name, missing)
+    if container.draft.kind == "config":  # A bare config runs under an account of the lab.
+        container.draft.substitutions.append(_granted_sentence(name, missing))
+        return []
+
+    warning = (
+        f"The config needs permission to {_describe(missing)}, and no ClusterRoleBinding in "
+        f"the input gives it to the ServiceAccount {name} in the namespace "
+        f"{container.namespace}. The lab grants it; check that your cluster does too."
+    )
+    return [warning]
+
+
+def _not_allowed(needed: Sequence[_Permission], rules: Sequence[Object]) -> list[_Permission]:
+    return [permission for permission in needed if not any(map(permission.is_allowed_by, rules))]
+
+
+def _grant(container: Container, account: str, permissions: Sequence[_Permission]) -> None:
+    draft = container.draft
+    rules = [*METADATA_RULES, *(permission.as_rule() for permission in permissions)]
+    draft.objects += cluster_role(f"shipper-{draft.name}-lab", rules, container.namespace, account)
+
+
+def _granted_sentence(account: str, granted: list[_Permission]) -> str:
+    return f"The ServiceAccount {account} may also {_describe(granted)}, which its config needs."
 
 
 def _bound_rules(container: Container, account: str) -> Iterator[Object]:
@@ -190,13 +225,18 @@ def _bound_rules(container: Container, account: str) -> Iterator[Object]:
         if subjects & identities:
             name = str(section(binding, "roleRef").get("name"))
             role = container.draft.find("ClusterRole", "", name)
-            yield from sections(role.get("rules") if role else _RULE_BY_BUILT_IN_ROLE.get(name))
+            if role:
+                yield from sections(role.get("rules"))
+            elif name in _RULE_BY_BUILT_IN_ROLE:
+                yield _RULE_BY_BUILT_IN_ROLE[name]
 
 
 def _has_token(pod: Object, account: Object) -> bool:
     key = "automountServiceAccountToken"
     is_automounted = pod.get(key, account.get(key, True))
-    return bool(is_automounted) or "serviceAccountToken" in str(pod.get("volumes"))
+    projected = [section(volume, "projected") for volume in pod.get("volumes", ())]
+    sources = [source for volume in projected for source in volume.get("sources", ())]
+    return bool(is_automounted) or any("serviceAccountToken" in source for source in sources)
 
 
 def _describe(permissions: list[_Permission]) -> str:

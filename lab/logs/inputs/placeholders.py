@@ -10,6 +10,7 @@ from collections.abc import Iterable
 from lab.logs.formats.text import TextFile, mistake
 from lab.logs.inputs.log_access import code_lines
 
+# All repetitions are bounded, so that a very long line cannot make the search slow.
 _PLACEHOLDER = (
     # Rancher Fleet: ${ .ClusterName }
     r"\$\{\s{0,9}(?:\w+ ){0,3}\.[A-Z][^}]{0,200}\}"
@@ -24,9 +25,11 @@ _SHELL_STYLE = r"\$\{[A-Z][A-Z0-9_]+(?::?[-=][^}]{0,200})?\}"
 """Flux and envsubst fill in `${URL:=default}`, but so do many shippers by themselves."""
 _DEFAULT_VALUE = re.compile(r"(?<=\w):?[-=][^}]*(?=\}$)")  # The `:=default` of such a placeholder.
 _ADDRESS_BEFORE = re.compile(r"(?i)(?:://|@|\b(?:url|endpoint|host|brokers)\W{1,9})$")
+"""This matches the text before a host, such as `https://`, `me@` or `url: "`."""
+_ADDRESS_CHARS_MAX = 40
 
 
-def placeholder_warnings(files: Iterable[TextFile], *, expands_variables: bool = True) -> list[str]:
+def check_placeholders(files: Iterable[TextFile], *, expands_variables: bool = True) -> list[str]:
     """Return a warning for the first placeholder in each file that is not a script.
 
     If the shipper `expands_variables` by itself, then `${NAME}` is no placeholder.
@@ -35,35 +38,43 @@ def placeholder_warnings(files: Iterable[TextFile], *, expands_variables: bool =
         Refused: a placeholder is in an address, or its quotes end the text around it.
     """
     pattern = re.compile(_PLACEHOLDER if expands_variables else f"{_PLACEHOLDER}|{_SHELL_STYLE}")
-    warnings: dict[str, str] = {}
+    warning_by_path: dict[str, str] = {}
     for file in files:
-        if file.text.startswith("#!"):
+        is_script = file.text.startswith("#!")
+        if not is_script and (warnings := _check_file(file, pattern)):
+            warning_by_path.setdefault(file.path, warnings[0])  # A file may be included twice.
+    return list(warning_by_path.values())
+
+
+def _check_file(file: TextFile, pattern: re.Pattern[str]) -> list[str]:
+    """Refuse a placeholder that breaks the config, and return a warning for each other one."""
+    warnings = []
+    for line in code_lines(file):
+        placeholder = pattern.search(line)
+        if not placeholder:
             continue
-        for line in code_lines(file):
-            placeholder = pattern.search(line)
-            if not placeholder:
-                continue
 
-            # The placeholder's default is not shown, because it may be a password.
-            name = _DEFAULT_VALUE.sub("", placeholder[0])
-            cause = f"{name} is a placeholder of another tool, which the lab does not fill in"
-            if _breaks_config(placeholder):
-                advice = (
-                    "write production's value there, "
-                    "or give the manifests as that tool renders them"
-                )
-                raise mistake(line, cause, advice)
-            warning = f"In {line.where}, {cause}. The shipper gets it as it is written."
-            warnings.setdefault(file.path, warning)
-    return list(warnings.values())
+        name = _DEFAULT_VALUE.sub("", placeholder[0])  # The default may be a password.
+        cause = f"{name} is a placeholder of another tool, which the lab does not fill in"
+        if _ends_its_quotes(placeholder) or _is_in_host(placeholder):
+            advice = (
+                "write production's value there, or give the manifests as that tool renders them"
+            )
+            raise mistake(line, cause, advice)
+        warnings.append(f"In {line.where}, {cause}. The shipper gets it as it is written.")
+    return warnings
 
 
-def _breaks_config(placeholder: re.Match[str]) -> bool:
+def _ends_its_quotes(placeholder: re.Match[str]) -> bool:
+    """Return whether quotes end the string around it, as in "{{ .Values.url | default "a" }}"."""
     before = placeholder.string[: placeholder.start()]
-    after = placeholder.string[placeholder.end() :]
     is_in_quotes = before.count('"') % 2 == 1
-    if is_in_quotes and '"' in placeholder[0]:  # As in "{{ .Values.url | default "a" }}".
-        return True
+    return is_in_quotes and '"' in placeholder[0]
 
-    is_in_login = re.match(r"[^/\s]*@", after)  # As in https://{{ .Values.user }}@host.
-    return bool(_ADDRESS_BEFORE.search(before[-40:])) and not is_in_login
+
+def _is_in_host(placeholder: re.Match[str]) -> bool:
+    """Return whether it hides the server's name. One in a login, before the `@`, does not."""
+    before = placeholder.string[: placeholder.start()][-_ADDRESS_CHARS_MAX:]
+    after = placeholder.string[placeholder.end() :]
+    is_in_login = re.match(r"[^/\s]*@", after)
+    return bool(_ADDRESS_BEFORE.search(before)) and not is_in_login

@@ -2,11 +2,14 @@
 
 The lab's cluster lacks production's storage providers, node labels and registries, so whatever
 depends on them is replaced. The pod's limits, probes, security context and update strategy stay.
+
+`lab.logs.load` calls `set_variables`, `skip_init_containers`, `replace_foreign_volumes`,
+`supply_missing_objects` and `prepare_for_app_nodes` in this order. `state_on_node` only reads.
 """
 
-import posixpath
 import re
 from collections.abc import Collection
+from itertools import permutations
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
@@ -23,9 +26,16 @@ from lab.logs.inputs.variables import ContainerVariables
 from lab.logs.objects import SHIPPER_NAME_VARIABLE
 
 _LOCAL_VOLUMES = ("emptyDir", "configMap", "secret", "projected", "downwardAPI")
+"""These kinds of volume need no storage provider."""
 _PATHS_ON_EVERY_NODE = (
-    *("/etc/machine-id", "/etc/hosts", "/etc/hostname", "/etc/os-release", "/etc/passwd"),
-    *("/etc/group", "/var/log", "/var/log/pods"),
+    "/etc/group",
+    "/etc/hostname",
+    "/etc/hosts",
+    "/etc/machine-id",
+    "/etc/os-release",
+    "/etc/passwd",
+    "/var/log",
+    "/var/log/pods",
 )
 _LENIENT_PATH_TYPES = {"Directory": "DirectoryOrCreate", "File": "FileOrCreate", "Socket": ""}
 """These types of hostPath replace those that must exist. The empty type checks nothing."""
@@ -39,6 +49,7 @@ _SYSTEM_FOLDERS = tuple(
 )
 """A shipper's state is never in or above one of these folders of a node."""
 _SHARED_FOLDERS = {"/tmp", "/var/tmp", "/home", "/mnt"}
+"""Other programs use these too, so only a folder below one can be a shipper's state."""
 
 
 def replace_foreign_volumes(container: Container) -> None:
@@ -67,7 +78,7 @@ def replace_foreign_volumes(container: Container) -> None:
 def _stand_in_volume(draft: Draft, name: str, kind: str) -> tuple[Object, str]:
     if kind == "ephemeral":
         return {"emptyDir": {}}, "an emptyDir"
-    if kind == "csi":
+    if kind == "csi":  # It usually mounts secrets. `supply_missing_objects` creates the Secret.
         return {"secret": {"secretName": f"{draft.name}-{name}"}}, "a Secret"
     return node_folder_volume(f"{NODE_STATE_FOLDER}/{draft.name}/{name}"), "a folder on each node"
 
@@ -125,24 +136,30 @@ def set_variables(container: Container, entries: list[str]) -> None:
         if not equals or not name:
             cause = "without a chart it sets a variable, and needs NAME=VALUE"
             raise Refused("use --set", cause, "write it like --set STAGE=prod")
-        container.spec["env"] = [{"name": name, "value": value}, *container.env_without(name)]
+        _set_variable(container, name, value)
+
+
+def _set_variable(container: Container, name: str, value: str) -> None:
+    container.spec["env"] = [{"name": name, "value": value}, *container.env_without(name)]
 
 
 def supply_missing_objects(container: Container) -> None:
     """Create missing Secrets, ConfigMaps and keys, and replace the user's remaining passwords."""
     draft = container.draft
     for spec in containers(container.pod):
-        if spec is not container.spec:  # The shipper's own variables are already supplied.
+        # Fill in the keys that the other containers' variables read. The shipper's are done.
+        if spec is not container.spec:
             ContainerVariables(Container(draft, container.workload, spec)).apply()
 
     for (kind, name), required_keys in referenced_objects(container.pod).items():
         if name == "kube-root-ca.crt":  # Kubernetes creates this in every namespace.
             continue
 
-        entries = draft.editable_entries(kind, container.namespace, name)
+        entries = draft.ensure_entries(kind, container.namespace, name)
         item = draft.find(kind, container.namespace, name) or {}
-        present_keys = {*entries, *item.get("data", ()), *item.get("binaryData", ())}
-        entries |= dict.fromkeys(required_keys - present_keys, "")
+        stored_keys = {*item.get("data", ()), *item.get("binaryData", ())}
+        for key in required_keys - stored_keys:
+            entries.setdefault(key, "")
         if kind == "Secret":
             _replace_passwords(draft, name, entries)
 
@@ -157,8 +174,22 @@ def _replace_passwords(draft: Draft, secret: str, entries: dict[str, str]) -> No
             )
 
 
-def place_on_app_nodes(container: Container) -> None:
-    """Schedule the pods on the nodes where the test's lines are written, with local images."""
+def prepare_for_app_nodes(container: Container) -> None:
+    """Run the pods on the nodes where the test's lines are written, with local images."""
+    _schedule_on_app_nodes(container)
+
+    draft = container.draft
+    for spec in containers(container.pod):
+        spec.update(image=_loadable_image(draft, spec["image"]), imagePullPolicy="IfNotPresent")
+    container.spec["terminationMessagePolicy"] = "FallbackToLogsOnError"
+
+    # The lab finds the shipper's container by this variable, and its pods by this label.
+    _set_variable(container, SHIPPER_NAME_VARIABLE, draft.name)
+    metadata = container.workload["spec"]["template"]["metadata"]
+    metadata.setdefault("labels", {})[OWNER_LABEL] = draft.name
+
+
+def _schedule_on_app_nodes(container: Container) -> None:
     draft = container.draft
     pod = container.pod
     removed = _remove_cluster_fields(draft, pod)
@@ -170,18 +201,13 @@ def place_on_app_nodes(container: Container) -> None:
             "and use the images that the lab copies there."
         )
 
-    for spec in containers(pod):
-        spec.update(image=_loadable_image(draft, spec["image"]), imagePullPolicy="IfNotPresent")
-    container.spec["terminationMessagePolicy"] = "FallbackToLogsOnError"
-
-    set_variables(container, [f"{SHIPPER_NAME_VARIABLE}={draft.name}"])
-    metadata = container.workload["spec"]["template"]["metadata"]
-    metadata.setdefault("labels", {})[OWNER_LABEL] = draft.name
-
 
 def _remove_cluster_fields(draft: Draft, pod: Object) -> list[str]:
     """Remove the fields that refer to parts of the user's cluster, and return their names."""
-    removed = [field for field in _CLUSTER_FIELDS if pod.pop(field, None)]
+    removed = [field for field in _CLUSTER_FIELDS if pod.get(field)]
+    for field in _CLUSTER_FIELDS:
+        pod.pop(field, None)
+
     if pod.pop("schedulerName", "default-scheduler") != "default-scheduler":
         removed.append("schedulerName")
 
@@ -218,21 +244,27 @@ def _loadable_image(draft: Draft, image: str) -> str:
 
 def state_on_node(container: Container, settings: Settings) -> tuple[str, ...]:
     """Return the topmost paths on a node in which the shipper, and nothing else, keeps state."""
-    paths = [*settings.state_folders, *settings.state_files]
+    container_paths = [*settings.state_folders, *settings.state_files, *_state_mounts(container)]
+    node_paths = filter(None, map(container.node_path, container_paths))
+    private = {path for path in node_paths if not _is_shared(path)}
+    nested = {path for path, other in permutations(private, 2) if is_within(path, other)}
+    return tuple(sorted(private - nested))
+
+
+def _state_mounts(container: Container) -> list[str]:
+    """Return the container's paths of writable node folders, except those in /var/log.
+
+    A mount of the logs may hold state, but only in the files that the config names.
+    """
+    paths = []
     for mount in container.mounts():
-        # A writable mount of the logs is no state. Only the paths that the config names in it are.
         node_path = container.node_path(mount.path)
         if node_path and not is_within(node_path, "/var/log") and not mount.entry.get("readOnly"):
             paths.append(mount.path)
-
-    on_node = set(filter(None, map(container.node_path, paths)))
-    private = {path for path in on_node - _SHARED_FOLDERS if not _overlaps_system_folder(path)}
-
-    def is_nested(path: str) -> bool:
-        return any(is_within(posixpath.dirname(path), folder) for folder in private)
-
-    return tuple(sorted(path for path in private if not is_nested(path)))
+    return paths
 
 
-def _overlaps_system_folder(path: str) -> bool:
+def _is_shared(path: str) -> bool:
+    if path in _SHARED_FOLDERS:
+        return True
     return any(is_within(path, folder) or is_within(folder, path) for folder in _SYSTEM_FOLDERS)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from lab.logs.deployment import OTHER_PROGRAM
 from lab.logs.formats.table import FORMATS
 
-UNKNOWN_PROGRAM = "the program in"
+UNKNOWN_PROGRAM_PREFIX = "the program in"
 """Messages call an unrecognised program "the program in IMAGE"."""
 
 
@@ -36,13 +36,18 @@ _OTHER_PROGRAMS = (
 )
 
 
-def other_program_title(image: str, configs: Iterable[str] = ()) -> str:
-    """Return the title of a well-known other program, such as "Alloy", or an empty text."""
-    is_operator = "-operator" in image.rpartition("/")[2]  # It only manages shippers.
+def other_program_title(name: str) -> str:
+    """Return the title, such as "Alloy", for an image or a value of --program, or else ""."""
+    if "-operator" in name.rpartition("/")[2]:  # An operator only manages shippers.
+        return ""
     for program in _OTHER_PROGRAMS:
-        if not is_operator and re.search(program.image_pattern, image):
+        if re.search(program.image_pattern, name):
             return program.title
+    return ""
 
+
+def title_by_config(configs: Iterable[str]) -> str:
+    """Return the title of the other program to which one of these configs belongs, or else ""."""
     for text in configs:
         for program in _OTHER_PROGRAMS:
             if program.config_pattern and re.search(program.config_pattern, text):

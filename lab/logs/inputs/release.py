@@ -4,11 +4,13 @@ A release is built from the command line or from a *wrapper*, which is a file of
 helmfile or kustomize that names a chart and its values. `chart.py` then renders the release.
 """
 
+import json
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from lab.logs.formats.text import TextFile
-from lab.logs.inputs.overlay import exists
+from lab.logs.inputs import overlay
 
 ARCHIVE_SUFFIXES = (".tgz", ".tar.gz")
 
@@ -23,9 +25,15 @@ class Release:
     namespace: str = ""
     repository: str = ""  # The URL of the chart's repository, unless `chart` locates it.
     version: str = ""  # The chart's version, or a range of versions.
+
+    # The values. They may be secret, so the class has no repr.
     values: list[TextFile] = field(default_factory=list)  # Later files win.
-    settings: list[tuple[str, str]] = field(default_factory=list)  # As in ("--set", "image.tag=4").
+    settings: list[tuple[str, str]] = field(default_factory=list)
+    """These are options such as `("--set", "image.tag=4")`. Unlike in Helm, `--set-file` has a
+    file's content after the equals sign, and not its path."""
     secrets: set[str] = field(default_factory=set)  # The values that came from Secrets.
+
+    # For messages
     advice: str = ""  # What to try if the chart cannot be downloaded.
     is_name_guessed: bool = False  # `name` is the chart's name, because the user gave none.
 
@@ -69,8 +77,24 @@ class WrappedValues(TextFile):
     origin: Origin
 
 
+class _InlineValues(WrappedValues):
+    """Holds values that were copied out of another file, so their line numbers mean nothing."""
+
+    __slots__ = ()
+
+    def at(self, line: int) -> str:  # noqa: ARG002  # The base class names the parameter.
+        """Return the location of a line for messages, which here is only the label."""
+        return self.label
+
+
+def inline_values(tree: dict[str, Any], label: str, origin: Origin) -> TextFile:
+    """Return values that are a part of another file, such as Flux's HelmRelease, as a file."""
+    text = json.dumps(tree, ensure_ascii=False)
+    return _InlineValues(path="", label=label, text=text, origin=origin)
+
+
 def is_local(chart: str) -> bool:
     """Return whether a chart's reference is the path of a chart's folder or archive."""
-    if exists(Path(chart, "Chart.yaml")):
+    if overlay.exists(Path(chart, "Chart.yaml")):
         return True
-    return chart.lower().endswith(ARCHIVE_SUFFIXES) and exists(Path(chart))
+    return chart.lower().endswith(ARCHIVE_SUFFIXES) and overlay.exists(Path(chart))

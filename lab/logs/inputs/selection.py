@@ -2,7 +2,8 @@
 
 An input often has more than the shipper: a chart's hooks, other workloads, or what `kubectl get`
 prints of a cluster. The functions change the `Draft` of the input in place, and tell the user in
-its `left_out` why an object is not installed.
+its `left_out` why an object is not installed. They must be called in this order:
+`remove_generated_objects`, `keep_objects_of` and `installable_objects`.
 """
 
 import re
@@ -58,30 +59,37 @@ _BUILT_IN_NAME = re.compile(
     r"|kindnet|cluster-admin|admin|edit|view|default"
     r"|extension-apiserver-authentication.*|kube-apiserver-.*"
 )
-"""A cluster of kind has objects of these names, such as the ClusterRole `system:node`."""
+"""The lab's own cluster has objects of these names, such as the ClusterRole `system:node`."""
 _REASON_BY_KIND = {
     "NetworkPolicy": "its rules name the real brokers, and would block the lab's",
     "PersistentVolumeClaim": "a folder on the node takes its place",
     **dict.fromkeys((*WORKLOAD_KINDS, "Job", "CronJob", "ReplicaSet"), "it is not the shipper"),
 }
 _DROPPED_ANNOTATION = re.compile(r"last-applied|^deprecated\.|^helm\.sh/")
-"""The annotation of `kubectl apply` has a copy of the object, with the values of a Secret."""
+"""The first is the copy that `kubectl apply` keeps, with the values of a Secret. The others are the
+bookkeeping of the user's cluster and of Helm.
+"""
 _PORTABLE_SERVICE_FIELDS = ("selector", "ports", "type", "externalName", "internalTrafficPolicy")
 _NAMES_LISTED_MAX = 5
 
 
 def remove_generated_objects(draft: Draft) -> None:
-    """Leave out hooks that run pods, and what a cluster creates by itself."""
+    """Leave out the Helm hooks that the lab cannot honour, and what a cluster creates by itself."""
     reasons = {}
     for item in draft.objects:
-        hook = item["metadata"].get("annotations", {}).get("helm.sh/hook", "")
-        if hook and (item["kind"] in ("Pod", "Job") or "install" not in hook):
+        if _is_skipped_hook(item):
             reasons[identity(item)] = "the lab runs no Helm hooks"
         elif item["kind"] in _CONTROLLED_KINDS and item["metadata"].get("ownerReferences"):
             reasons[identity(item)] = "a controller creates such objects"
         elif _is_built_in(item):
             reasons[identity(item)] = "the lab's cluster has its own"
     _leave_out(draft, reasons)
+
+
+def _is_skipped_hook(item: Object) -> bool:
+    """Keep only the hooks that an installation creates and that run nothing, such as a Secret."""
+    hook = item["metadata"].get("annotations", {}).get("helm.sh/hook", "")
+    return bool(hook) and (item["kind"] in ("Pod", "Job") or "install" not in hook)
 
 
 def _is_built_in(item: Object) -> bool:
@@ -143,25 +151,30 @@ def referenced_objects(pod: Object) -> dict[tuple[str, str], set[str]]:
 
     For example: `{("Secret", "tls"): {"ca.crt"}, ("ConfigMap", "env"): set()}`.
     """
+    required_keys = _volume_references(pod)
+    for spec in containers(pod):
+        values_from = [entry.get("valueFrom", {}) for entry in spec.get("env", ())]
+        for source in (*spec.get("envFrom", ()), *values_from):
+            for kind, reference in references(source):
+                required_keys.setdefault((kind, reference["name"]), set())
+    return required_keys
+
+
+def _volume_references(pod: Object) -> dict[tuple[str, str], set[str]]:
     sub_paths = defaultdict(set)
-    variable_sources = []
     for spec in containers(pod):
         for mount in spec.get("volumeMounts", ()):
             if mount.get("subPath"):
                 sub_paths[mount["name"]].add(mount["subPath"])
-        variable_sources += spec.get("envFrom", ())
-        variable_sources += [entry.get("valueFrom", {}) for entry in spec.get("env", ())]
 
     required_keys: dict[tuple[str, str], set[str]] = defaultdict(set)
     for volume in pod.get("volumes", ()):
-        # A volume requires the keys in its `items`, or else those that are mounted by `subPath`.
-        # In a projected volume, such a file may come from any of the sources.
-        mounted_keys = set() if "projected" in volume else sub_paths[volume["name"]]
-        for kind, name, keys_by_file in projections(volume):
-            required_keys[kind, name] |= set(keys_by_file.values()) or mounted_keys
-    for source in variable_sources:
-        for kind, reference in references(source):
-            required_keys.setdefault((kind, reference["name"]), set())
+        for kind, name, items in projections(volume):
+            keys = required_keys[kind, name]
+            if items:
+                keys.update(items.values())
+            elif "projected" not in volume:  # There, a `subPath` may come from any of the sources.
+                keys.update(sub_paths[volume["name"]])
     return required_keys
 
 
@@ -171,12 +184,12 @@ def installable_objects(draft: Draft) -> tuple[Object, ...]:
         if draft.find("Namespace", "", namespace) is None:
             draft.objects.append(new_object("Namespace", "", namespace))
 
-    objects = [_as_installed(draft, item) for item in draft.objects]
+    objects = [_prepare_object(draft, item) for item in draft.objects]
     order = list(_VERSION_BY_INSTALLED_KIND)
     return tuple(sorted(objects, key=lambda item: order.index(item["kind"])))
 
 
-def _as_installed(draft: Draft, item: Object) -> Object:
+def _prepare_object(draft: Draft, item: Object) -> Object:
     """Return an object with the lab's labels, and without the fields of the user's cluster."""
     kind = item["kind"]
     served = _VERSION_BY_INSTALLED_KIND[kind]
@@ -184,16 +197,7 @@ def _as_installed(draft: Draft, item: Object) -> Object:
         cause = f"the lab's cluster does not serve {item['apiVersion']}"
         raise Refused(f"use the {title(item)}", cause, f"write apiVersion: {served}")
 
-    original = item["metadata"]
-    metadata = {key: original[key] for key in ("name", "namespace") if key in original}
-    lab_labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: draft.name}
-    metadata["labels"] = original.get("labels", {}) | lab_labels
-    annotations = original.get("annotations", {}).items()
-    metadata["annotations"] = {
-        key: text for key, text in annotations if not _DROPPED_ANNOTATION.search(key)
-    }
-
-    installed = item | {"metadata": metadata}
+    installed = item | {"metadata": _installed_metadata(item["metadata"], draft.name)}
     installed.pop("status", None)
     if kind == "Secret":
         return with_encoded_values(installed)
@@ -201,12 +205,26 @@ def _as_installed(draft: Draft, item: Object) -> Object:
         installed["spec"] = _internal_service_spec(draft, item)
     elif kind == "Namespace":
         installed.pop("spec", None)
-    elif kind == "PriorityClass" and installed.pop("globalDefault", False):
-        draft.substitutions.append(
-            f"The {title(item)} is not the cluster's default, "
-            "so the lab's pods keep their priority."
-        )
+    elif kind == "PriorityClass":
+        was_default = installed.pop("globalDefault", False)
+        if was_default:
+            draft.substitutions.append(
+                f"The {title(item)} is not the cluster's default, "
+                "so the lab's pods keep their priority."
+            )
     return installed
+
+
+def _installed_metadata(original: Object, owner: str) -> Object:
+    metadata: Object = {key: original[key] for key in ("name", "namespace") if key in original}
+    lab_labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: owner}
+    metadata["labels"] = original.get("labels", {}) | lab_labels
+
+    annotations = original.get("annotations", {}).items()
+    metadata["annotations"] = {
+        key: text for key, text in annotations if not _DROPPED_ANNOTATION.search(key)
+    }
+    return metadata
 
 
 def _internal_service_spec(draft: Draft, service: Object) -> Object:

@@ -63,6 +63,8 @@ def stand_in_for_http_servers(shipper: FoundShipper) -> None:
     settings = shipper.settings
     check_addresses(draft.label, settings.http_outputs, settings.brokers)
     leave_out_stores(shipper.container, settings.http_outputs)
+
+    # Outputs to one address are counted together, so the loss of only one would go unnoticed.
     settings.untested += shared_address_sentences(settings.http_outputs, settings.lines_by_route)
 
     addresses = [address for output in settings.http_outputs for address in output.addresses]

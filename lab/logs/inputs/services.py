@@ -26,7 +26,10 @@ def shipper_at(container: Container, host: str) -> str:
 
 
 def leave_out_stores(container: Container, outputs: Iterable[Output]) -> None:
-    """Leave out the Services whose names must lead to the lab's servers instead."""
+    """Leave out the Services whose names must lead to the lab's servers instead.
+
+    These are all stores, because an output to another shipper is not among the served `outputs`.
+    """
     draft = container.draft
     hosts = [address.host for output in outputs for address in output.addresses]
     for host in hosts:

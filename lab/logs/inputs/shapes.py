@@ -70,37 +70,38 @@ class _Container(_Named):
     volume_mounts: list[_Mount] = []
 
 
-class _Path(_Shape):
+class _HostPathVolumeSource(_Shape):
     path: str
 
 
-class _KeyToPath(_Path):
+class _KeyToPath(_Shape):
+    path: str
     key: str
 
 
-class _NamedFiles(_Named):
+class _ObjectProjection(_Named):
     items: list[_KeyToPath] = []
 
 
-class _SecretFiles(_Shape):
+class _SecretVolumeSource(_Shape):
     secret_name: str
     items: list[_KeyToPath] = []
 
 
-class _Projection(_Shape):
-    secret: _NamedFiles | None = None
-    config_map: _NamedFiles | None = None
+class _VolumeProjection(_Shape):
+    secret: _ObjectProjection | None = None
+    config_map: _ObjectProjection | None = None
 
 
-class _Projected(_Shape):
-    sources: list[_Projection] = []
+class _ProjectedVolumeSource(_Shape):
+    sources: list[_VolumeProjection] = []
 
 
 class _Volume(_Named):
-    secret: _SecretFiles | None = None
-    config_map: _NamedFiles | None = None
-    projected: _Projected | None = None
-    host_path: _Path | None = None
+    secret: _SecretVolumeSource | None = None
+    config_map: _ObjectProjection | None = None
+    projected: _ProjectedVolumeSource | None = None
+    host_path: _HostPathVolumeSource | None = None
 
 
 class _PodSpec(_Shape):
@@ -155,7 +156,7 @@ class _Service(_Object):
 
 
 _SHAPE_BY_KIND: dict[str, type[_Object]] = {
-    **dict.fromkeys(WORKLOAD_KINDS, _Workload),
+    **dict.fromkeys(("DaemonSet", "Deployment", "StatefulSet"), _Workload),
     **dict.fromkeys(("Secret", "ConfigMap"), _SecretOrConfigMap),
     **dict.fromkeys(("RoleBinding", "ClusterRoleBinding"), _Binding),
     "Pod": _Pod,

@@ -15,7 +15,7 @@ from lab.logs.formats.format import Format
 from lab.logs.formats.reader import Reader, Surroundings
 from lab.logs.formats.table import FORMATS, format_named, formats_of_config
 from lab.logs.inputs import programs
-from lab.logs.inputs.config_checks import NoOutput, read_checked
+from lab.logs.inputs.config_checks import NoOutput, read_and_check_config
 from lab.logs.inputs.config_location import locate_config
 from lab.logs.inputs.container import Container, containers_of
 from lab.logs.inputs.draft import Draft, title
@@ -28,31 +28,34 @@ from lab.logs.inputs.unsupported import no_shipper_error, operator_error
 from lab.logs.inputs.variables import ContainerVariables
 
 
-class _Candidate(NamedTuple):
-    """Holds a container that may run a known program. A higher `rank` is likelier the shipper."""
+class _Rank(NamedTuple):
+    """Ranks how likely a container is the shipper. An earlier field outweighs all later ones."""
 
+    is_in_daemon_set: bool
+    is_named_like_program: bool
+    refers_to_config: bool  # A sidecar may mount the config without naming it in its spec.
+
+
+class _Candidate(NamedTuple):
     container: Container
     config_format: Format
-    rank: tuple[bool, ...]
+    rank: _Rank
+
+
+class _Failure(NamedTuple):
+    container: Container
+    error: Refused
 
 
 def find_shipper(draft: Draft, source: ShipperInput, *, kafka_only: bool) -> FoundShipper:
     """Return the one container that reads log files and sends their lines to a server.
 
+    `source` has the user's options. With `kafka_only`, the lab serves no other kind of output.
+
     Raises:
         Refused: there is none or more than one, or it is not in a DaemonSet.
     """
-    parsed = []
-    failures = []
-    for container, config_format, _ in _candidates(draft, source):
-        if source.destination and _reads_logs_on_each_node(container):
-            raise _needless_destination_error(config_format)
-        image = source.image or container.spec["image"]
-        try:
-            parsed.append(_read_config(container, config_format, image, kafka_only=kafka_only))
-        except Refused as error:
-            failures.append((container, error))
-
+    parsed, failures = _parse_candidates(draft, source, kafka_only=kafka_only)
     on_each_node = [shipper for shipper in parsed if shipper.container.is_in_daemon_set]
     if on_each_node:
         if source.destination:
@@ -61,20 +64,40 @@ def find_shipper(draft: Draft, source: ShipperInput, *, kafka_only: bool) -> Fou
         return choose_one(draft, with_kafka or on_each_node)
 
     # A known program that reads the logs is the shipper, even though its config is refused.
-    for container, failure in failures:
-        if _reads_logs_on_each_node(container):
-            raise failure
+    for failure in failures:
+        if _reads_logs_on_each_node(failure.container):
+            raise failure.error
 
-    # If a shipper was parsed outside a DaemonSet, another program must clearly read the logs.
-    readers = log_readers(draft, source, [container.workload for container, _ in failures])
-    is_certain = any(log_access(reader) == LogAccess.CERTAIN for reader in readers)
-    if is_certain or (readers and not parsed):
-        return find_other_shipper(draft, source, readers, kafka_only=kafka_only)
-    raise _most_telling_error(draft, parsed, failures)
+    tried_workloads = [failure.container.workload for failure in failures]
+    readers = log_readers(draft, source, tried_workloads)
+
+    # A shipper that was parsed outside a DaemonSet yields only to one that clearly reads the logs.
+    has_certain_reader = any(log_access(reader) == LogAccess.CERTAIN for reader in readers)
+    if not readers or (parsed and not has_certain_reader):
+        raise _most_telling_error(draft, parsed, failures)
+    return find_other_shipper(draft, source, readers, kafka_only=kafka_only)
+
+
+def _parse_candidates(
+    draft: Draft, source: ShipperInput, *, kafka_only: bool
+) -> tuple[list[FoundShipper], list[_Failure]]:
+    parsed = []
+    failures = []
+    for container, config_format, _ in _candidates(draft, source):
+        if source.destination and _reads_logs_on_each_node(container):
+            raise _needless_destination_error(config_format)
+
+        image = source.image or container.spec["image"]
+        try:
+            parsed.append(_read_config(container, config_format, image, kafka_only=kafka_only))
+        except Refused as error:
+            failures.append(_Failure(container, error))
+    return parsed, failures
 
 
 def _reads_logs_on_each_node(container: Container) -> bool:
-    return container.is_in_daemon_set and log_access(container) > LogAccess.WHOLE_NODE
+    clear_signs = (LogAccess.LOG_FOLDER, LogAccess.CERTAIN)
+    return container.is_in_daemon_set and log_access(container) in clear_signs
 
 
 def _needless_destination_error(config_format: Format) -> Refused:
@@ -83,11 +106,13 @@ def _needless_destination_error(config_format: Format) -> Refused:
 
 
 def _most_telling_error(
-    draft: Draft, parsed: list[FoundShipper], failures: list[tuple[Container, Refused]]
+    draft: Draft, parsed: list[FoundShipper], failures: list[_Failure]
 ) -> Refused:
-    """Explain why no shipper was found. An error in a DaemonSet comes before one elsewhere."""
-    errors = [error for container, error in failures if container.is_in_daemon_set]
-    if parsed and not any(isinstance(error, NoOutput) for error in errors):
+    in_daemon_sets = [error for container, error in failures if container.is_in_daemon_set]
+    elsewhere = [error for container, error in failures if not container.is_in_daemon_set]
+
+    # If a DaemonSet only lacks a usable output, advice to deploy another one would mislead.
+    if parsed and not any(isinstance(error, NoOutput) for error in in_daemon_sets):
         return Refused(
             f"use {draft.label}",
             f"the shipper runs as the {title(parsed[0].container.workload)}, "
@@ -95,7 +120,7 @@ def _most_telling_error(
             "deploy it as a DaemonSet, or give its config file alone, which the lab runs as one",
         )
 
-    errors += [error for _, error in failures]
+    errors = in_daemon_sets + elsewhere
     return operator_error(draft) or (errors[0] if errors else no_shipper_error(draft))
 
 
@@ -104,44 +129,48 @@ def _candidates(draft: Draft, source: ShipperInput) -> list[_Candidate]:
     if programs.is_other_program(source.program):
         return []
     program = source.program or draft.program
-    named_format = format_named(program) if program else None
+    option_format = format_named(program) if program else None
 
     containers = containers_of(draft, *WORKLOAD_KINDS)
-    candidates = [_as_candidate(container, named_format) for container in containers]
+    candidates = [_as_candidate(container, option_format) for container in containers]
     return sorted(filter(None, candidates), key=lambda candidate: candidate.rank, reverse=True)
 
 
-def _as_candidate(container: Container, named_format: Format | None) -> _Candidate | None:
+def _as_candidate(container: Container, option_format: Format | None) -> _Candidate | None:
     """Tell the program by the user's option, the image or command, or else a mounted config."""
     image = container.spec["image"]
-    names = " ".join([image.rpartition("/")[2], *container.spec.get("command", ())[:1]])
-    by_name = [known for known in FORMATS.values() if known.program_pattern.search(names)]
-    if not by_name and _shares_config_of_a_shipper(container):
+    image_and_command = " ".join([image.rpartition("/")[2], *container.spec.get("command", ())[:1]])
+    formats_by_name = [
+        known for known in FORMATS.values() if known.program_pattern.search(image_and_command)
+    ]
+    if not formats_by_name and _shares_config_of_a_shipper(container):
         return None
 
     configs = [file for file in container.files() if formats_of_config(file.text)]
-    if named_format:
-        config_format = named_format
-    elif by_name:
-        config_format = by_name[0]
+    if option_format:
+        config_format = option_format
+    elif formats_by_name:
+        config_format = formats_by_name[0]
     elif configs and not programs.other_program_title(image):
         config_format = formats_of_config(configs[0].text)[0]
     else:
         return None
 
-    # The first candidate's error is shown, so a sidecar that only mounts a config must come last.
-    refers_to_config = any(file.path in str(container.spec) for file in configs)
-    rank = (container.is_in_daemon_set, config_format in by_name, refers_to_config)
+    rank = _Rank(
+        is_in_daemon_set=container.is_in_daemon_set,
+        is_named_like_program=config_format in formats_by_name,
+        refers_to_config=any(file.path in str(container.spec) for file in configs),
+    )
     return _Candidate(container, config_format, rank)
 
 
 def _shares_config_of_a_shipper(container: Container) -> bool:
     """Return whether a shipper in the pod mounts all of this container's files (a reloader)."""
-    keys = set(container.keys().values())
+    mounted = set(container.keys_by_path().values())
     for spec in container.pod["containers"]:
-        if keys and spec is not container.spec and programs.shipper_title(spec["image"]):
+        if mounted and spec is not container.spec and programs.shipper_title(spec["image"]):
             neighbour = Container(container.draft, container.workload, spec)
-            if keys <= set(neighbour.keys().values()):
+            if mounted <= set(neighbour.keys_by_path().values()):
                 return True
     return False
 
@@ -151,18 +180,22 @@ def _read_config(
 ) -> FoundShipper:
     variables = ContainerVariables(container)
     location = locate_config(container, variables, config_format)
+
+    # The reader collects what the config says in `settings`, and its files in `opened`.
     reader = Reader(
-        config_format.variable_pattern,
-        config_format.image_files,
-        container,
-        variables,
-        location.command.arguments,
-        location.command.working_folder,
-        image,
-        Surroundings(kafka_only, partial(shipper_at, container)),
+        variable_pattern=config_format.variable_pattern,
+        image_files=config_format.image_files,
+        files=container,
+        variables=variables,
+        arguments=location.command.arguments,
+        working_folder=location.command.working_folder,
+        image=image,
+        surroundings=Surroundings(kafka_only, shipper_at=partial(shipper_at, container)),
         prefers_working_folder=bool(config_format.working_folder_options),
     )
-    tree = read_checked(config_format, location.paths, reader, variables, container.draft.label)
+    tree = read_and_check_config(
+        config_format, location.paths, reader, variables, container.draft.label
+    )
 
     reader.settings.warnings += location.warnings
     files = tuple(dict.fromkeys(reader.opened))

@@ -17,6 +17,7 @@ from lab.logs.inputs.draft import Key, dns_label
 
 LAB_BROKER_HOST = "kafka.lab.svc.cluster.local"
 LAB_BROKER = f"{LAB_BROKER_HOST}:9092"
+"""This is Kafka's plain listener. The made-up names below stand-in.test lead to the same Kafka."""
 STATE_FOLDER = "/var/lib/shipper"
 POD_LOGS = "/var/log/pods/*_app-*/app/*.log"
 """This matches the logs of the lab's pods in any namespace."""
@@ -56,12 +57,12 @@ class VariableChoice:
     name: Text
     role: Role
     value: str
-    key: Key | None = None  # The value of a Secret or a ConfigMap that the container reads.
+    key: Key | None = None  # The entry of a Secret or a ConfigMap that must get the value.
     pod_field: str = ""  # Such as `spec.nodeName`. It takes the place of a fixed value.
 
     @property
     def is_guess(self) -> bool:
-        """Return whether the value is a filler, because neither role nor name told its use."""
+        """Return whether the value is a filler for a variable whose role is unknown."""
         return not self.role and self.value in (_ANY_TEXT, _ANY_FOLDER)
 
     def describe(self) -> str:
@@ -89,16 +90,22 @@ def is_tuning(name: str, role: Role) -> bool:
 
 
 def choose_value(name: Text, role: Role, key: Key | None, shipper: str) -> VariableChoice:
-    """Make up a value for a variable of this shipper. `key` is where the container reads it."""
+    """Make up a value for a variable, which the container may read from a Secret's `key`.
+
+    The first of these applies: a password, the role's value, a field of the pod, a value that fits
+    the name, and a filler word.
+    """
     if role == "password" or (not role and CREDENTIAL_NAME.search(name)):
-        return VariableChoice(name, "password", lab_password(), key)
+        return VariableChoice(name, role="password", value=lab_password(), key=key)
     if value := _value_for_role(name, role, shipper):
-        return VariableChoice(name, role, value, key)
+        return VariableChoice(name, role, value, key=key)
 
     pod_field = _look_up_by_name(_POD_FIELD_BY_NAME, name)
-    if pod_field and not key:
+    if pod_field and key is None:  # A Secret or a ConfigMap cannot hold a value for each pod.
         return VariableChoice(name, role, KNOWN_AT_RUN_TIME, pod_field=pod_field)
-    return VariableChoice(name, role, _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT, key)
+
+    value = _look_up_by_name(_VALUE_BY_NAME, name) or _ANY_TEXT
+    return VariableChoice(name, role, value, key=key)
 
 
 def _value_for_role(name: str, role: Role, shipper: str) -> str | None:
@@ -120,6 +127,7 @@ def _value_for_role(name: str, role: Role, shipper: str) -> str | None:
         "log_folder": "/var/log/containers",
         "state": f"{STATE_FOLDER}/{name.lower()}",
         "file": f"/etc/lab-shipper-tls/{name.lower()}",
+        # `certificates.py` later replaces this marker by a real certificate or key.
         "pem": f"-----BEGIN STAND-IN {name.upper()}-----",
     }
     return value_by_role.get(role)

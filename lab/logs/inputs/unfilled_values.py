@@ -1,6 +1,6 @@
 """Refuses a config in which a guessed value would break a setting.
 
-If nothing tells what an unset variable is for, the lab gives it a filler word. That will do in
+If nothing tells what an unset variable is for, the lab guesses a word for it. That will do in
 `cluster: ${CLUSTER}`, but not in `format: ${FORMAT}`. The settings are found in the config's text,
 so the check works for every format.
 """
@@ -21,6 +21,10 @@ _KEY_BEFORE = re.compile(
 )
 """This captures the key in the text before a value, such as `format: "` or `codecs = [json, `."""
 _END_OF_VALUE = re.compile(r"[\"']?\s*(?:[,)\]}#]|$|\w+=)")
+"""A value ends before `",`, `)`, a comment, the line's end, or the next `key=`, but not `-x`."""
+_CONTEXT_CHARS_MAX = 300
+"""Only this much text before a variable is searched, which keeps a very long line fast."""
+_PARENT_CHARS_MAX = 200
 
 _CHOICE_KEY = re.compile(
     r"(?:^|[._@-])(?:parser|format|codec|encoding|type|mode|match|include|file|script)$"
@@ -44,19 +48,20 @@ _TEXT_VARIABLE = re.compile(
 """A variable such as CLUSTER_NAME is taken for plain text, unless its key is a `_CHOICE_KEY`."""
 
 
-def refuse_guesses(
+def refuse_unfit_guesses(
     files: Iterable[TextFile], variables: ContainerVariables, config_format: Format
 ) -> None:
-    """Refuse a config in which a made-up value would go to a setting that needs the real one."""
+    """Refuse a config in which a guessed value would go to a setting that needs the real one."""
     guessed = variables.guessed()
     if not guessed:
         return
 
     keys_by_variable: dict[str, Text] = {}
     for line, parents in _lines_with_parents(files):
-        for variable in config_format.variable_pattern.finditer(line):
-            name = _name_in(variable)
-            if name in guessed and (key := _strict_key(variable, parents, config_format)):
+        for match in config_format.variable_pattern.finditer(line):
+            name = _name_in(match)
+            key = _key_of_whole_value(match) if name in guessed else None
+            if key and not _takes_any_text(key, match, parents, config_format):
                 keys_by_variable.setdefault(name, Text(key, line.where))
     if not keys_by_variable:
         return
@@ -71,41 +76,50 @@ def refuse_guesses(
     )
 
 
-def _name_in(variable: re.Match[str]) -> str:
-    """Return the name in a match of a format's `variable_pattern`."""
-    for group, text in variable.groupdict().items():
+def _name_in(match: re.Match[str]) -> str:
+    """Return a variable's name. A format's pattern has it in a group such as `name` or `name2`."""
+    for group, text in match.groupdict().items():
         if text and group.startswith("name"):
             return text
     return ""
 
 
-def _strict_key(
-    variable: re.Match[str], parents: Sequence[str], config_format: Format
-) -> str | None:
-    """Return the key whose whole value is the variable, unless any text works there."""
-    line = variable.string
-    before = line[: variable.start()]
-    setting = _KEY_BEFORE.search(before[-300:])  # A key is near its value, even in a long line.
-    if not setting or not _END_OF_VALUE.match(line, variable.end()):
-        return None
-    if _TEXT_PARENT.search(" ".join([*parents, before])):
-        return None
+def _key_of_whole_value(match: re.Match[str]) -> str | None:
+    """Return "format" for the variable in `format: ${A}`, but None for that in `format: ${A}-x`."""
+    line = match.string
+    setting = _KEY_BEFORE.search(line[: match.start()][-_CONTEXT_CHARS_MAX:])
+    return setting[1] if setting and _END_OF_VALUE.match(line, match.end()) else None
 
-    key = setting[1]
-    is_fluent_bit_choice = config_format.name == "fluent-bit" and key.lower() in ("name", "tag")
-    if is_fluent_bit_choice or _CHOICE_KEY.search(key.lower()):
-        return key
-    takes_any_text = _TEXT_KEY.search(key.lower()) or _TEXT_VARIABLE.search(_name_in(variable))
-    return None if takes_any_text else key
+
+def _takes_any_text(
+    key: str, match: re.Match[str], parents: Sequence[str], config_format: Format
+) -> bool:
+    """Judge a setting by its parents, then by its key, and last by the name of its variable."""
+    before = match.string[: match.start()]
+    if _TEXT_PARENT.search(" ".join([*parents, before])):
+        return True
+
+    key = key.lower()
+    if config_format.name == "fluent-bit" and key in ("name", "tag"):  # They select the plugins.
+        return False
+    if _CHOICE_KEY.search(key):
+        return False
+    return bool(_TEXT_KEY.search(key) or _TEXT_VARIABLE.search(_name_in(match)))
 
 
 def _lines_with_parents(files: Iterable[TextFile]) -> Iterator[tuple[Text, list[str]]]:
     """Yield each line with the lines that enclose it, by indentation or as a TOML header."""
     for file in files:
-        parents: dict[int, str] = {}
+        header: list[str] = []  # This has the latest header, if there is one.
+        stack: list[tuple[int, str]] = []  # This has the indentation and text of each other parent.
         for line in file.lines():
-            is_header = line.lstrip().startswith("[")
-            depth = -1 if is_header else len(line) - len(line.lstrip(" \t-"))  # -1 encloses all.
-            parents = {level: text for level, text in parents.items() if level < depth}
-            yield line, list(parents.values())
-            parents[depth] = line[:200]
+            if line.lstrip().startswith("["):
+                yield line, []
+                header = [line[:_PARENT_CHARS_MAX]]
+                stack.clear()
+                continue
+
+            indentation = len(line) - len(line.lstrip(" \t-"))
+            stack = [(depth, text) for depth, text in stack if depth < indentation]
+            yield line, header + [text for _, text in stack]
+            stack.append((indentation, line[:_PARENT_CHARS_MAX]))

@@ -11,9 +11,9 @@ from lab.logs.formats.text import section
 from lab.logs.inputs.container import containers_of
 from lab.logs.inputs.draft import Draft, title
 from lab.logs.inputs.log_access import LogAccess, log_access, reads_through_api
-from lab.logs.inputs.logs import PODS_FOLDER
 from lab.logs.inputs.programs import other_program_title, shipper_title
 from lab.logs.inputs.shapes import WORKLOAD_KINDS
+from lab.logs.inputs.writer_logs import PODS_FOLDER
 
 _OPERATOR_BY_API_GROUP = {
     "fluentbit.fluent.io": "the Fluent Operator",
@@ -28,6 +28,7 @@ _OPERATOR_BY_API_GROUP = {
     "observability.kaasops.io": "the Vector Operator",
     "datadoghq.com": "the Datadog Operator",
     "collectors.grafana.com": "the Alloy Operator",
+    # A key with a kind applies to only that kind of its group.
     "operator.victoriametrics.com/VLAgent": "the VictoriaMetrics Operator",
 }
 _KINDS_WITHOUT_PODS = ("Instrumentation", "PodLogs", "DatadogMetric", "DatadogMonitor")
@@ -63,8 +64,8 @@ def _api_group(item: Object) -> str:
 
 def _explain_wrapper(draft: Draft) -> tuple[str, str] | None:
     """Return a cause and advice if an object of Flux or Argo CD may install the shipper."""
-    # An object that is named after a shipper comes first.
-    for item in sorted(draft.objects, key=lambda item: not shipper_title(item["metadata"]["name"])):
+    named_like_shipper = [item for item in draft.objects if shipper_title(item["metadata"]["name"])]
+    for item in (*named_like_shipper, *draft.objects):
         if _api_group(item) == "kustomize.toolkit.fluxcd.io":
             folder = section(item, "spec").get("path", ".")
             advice = f"give that folder, from the repository's root: lab shipper test {folder}"
@@ -82,7 +83,7 @@ def _explain_layout(draft: Draft) -> tuple[str, str] | None:
             continue
 
         workload = title(container.workload)
-        if reads_through_api(container):
+        if reads_through_api(container):  # The lab recognises this only in Alloy's configs.
             cause = (
                 f"Alloy runs as the {workload} and reads the pods' logs through the API server. "
                 "That works, but the lab's scenarios need one shipper on each node, which they "
@@ -111,7 +112,8 @@ def _explain_absence(draft: Draft) -> tuple[str, str]:
             return cause, "turn the collection of the pods' logs on in the values"
         return cause, "give the log shipper's DaemonSet"
 
-    kinds = sorted({item["kind"] for item in draft.objects}) or ["hooks"]  # Hooks were left out.
+    # If no object remains, the input had only Helm hooks, which an earlier step has removed.
+    kinds = sorted({item["kind"] for item in draft.objects}) or ["hooks"]
     cause = f"it has no DaemonSet, only {join_with_and(kinds)}"
     if draft.kind == "chart":
         return cause, "turn the DaemonSet on in the values"

@@ -14,16 +14,18 @@ from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.inputs.chart import default_values
 from lab.logs.inputs.release import Release
 
-_KEY_DEPTH_MAX = 10
+_KEY_DEPTH_MAX = 10  # The trees are walked recursively, and a --set may have any number of dots.
+_SIMILARITY_MIN = 0.75  # About one letter in four may differ.
 
 
 def unknown_keys(release: Release, helm: str) -> list[str]:
     """Describe each key of the values that is probably a mistake. Helm may download the chart."""
     defaults = default_values(release, helm)
-    trees = [yaml_config(file) for file in release.values]
-    trees += [_keys_as_tree(assignment) for _, assignment in release.settings]
     if not defaults:
         return []
+
+    trees = [yaml_config(file) for file in release.values]
+    trees += [_keys_as_tree(assignment) for _option, assignment in release.settings]
     return [clause for tree in trees for clause in _describe_unknown_keys(tree, defaults)]
 
 
@@ -49,10 +51,10 @@ def _describe_unknown_keys(
             continue
 
         # The key may be misspelt, or stand one level too high.
-        similar = difflib.get_close_matches(key, list(defaults), n=1, cutoff=0.75)
+        similar = difflib.get_close_matches(key, list(defaults), n=1, cutoff=_SIMILARITY_MIN)
         similar += [f"{name}.{key}" for name in defaults if key in section(defaults, name)]
 
-        location = where(key) or "--set"
+        location = where(key) or "--set"  # A key from a file knows its file and line.
         if similar:
             yield f"the chart has no value {path} ({location}), but it has {prefix}{similar[0]}"
         elif not prefix:
@@ -67,7 +69,8 @@ def ineffective_file_warnings(
     defaults = default_values(release, helm) if any(keys_by_label.values()) else {}
 
     def is_known(key: str) -> bool:
-        # The key may name a subchart, which shows in comments such as `# Source: a/charts/b/...`.
+        # Helm reserves `global` for all charts. A key may also name a subchart, which shows in
+        # comments such as `# Source: a/charts/b/...`.
         return key in defaults or key == "global" or f"/charts/{key}/" in rendered.text
 
     warnings = []

@@ -4,6 +4,9 @@ While a config is read, its parser asks for each variable and names its *role*, 
 config uses it for, such as `brokers`, or "" if that is unknown. If the variable is unset, or is a
 credential or an address from a Secret, the parser gets a made-up value instead.
 `ContainerVariables.apply` later writes these choices into the Kubernetes objects.
+
+A `Text` is a string that knows its file and line, for error messages. A `Key` names one entry of a
+Secret or a ConfigMap.
 """
 
 import re
@@ -48,16 +51,62 @@ class _Definition(NamedTuple):
 
 
 @dataclass(slots=True, repr=False)
-class ContainerVariables:
-    """Answers a config's questions about variables. The objects stay unchanged until `apply`."""
+class DeclaredVariables:
+    """Shows the variables that a container's `env` and `envFrom` declare. It changes nothing."""
 
     container: Container
+    _cached_definitions: dict[str, _Definition] | None = field(default=None, init=False)
+
+    def plain_values(self) -> dict[str, str]:
+        """Return the values that the input has, except those from Secrets."""
+        return {name: value for name, value, key in self._values() if not _is_in_secret(key)}
+
+    def values_from_secrets(self) -> dict[str, str]:
+        return {name: value for name, value, key in self._values() if _is_in_secret(key)}
+
+    def all_values(self) -> dict[str, str]:
+        return self.plain_values() | self.values_from_secrets()
+
+    def is_unset(self, name: str) -> bool:
+        """Return whether neither the input nor the container runtime gives a variable a value."""
+        return self._definition_of(name).value is None and not _SET_BY_RUNTIME.fullmatch(name)
+
+    def with_broken_reference(self) -> list[str]:
+        """Return the variables that read a Secret, a ConfigMap or a key that the input lacks."""
+        return [name for name, (value, _) in self._definitions().items() if value is None]
+
+    def how_to_set(self, *names: str) -> str:
+        if self.container.draft.kind == "chart":
+            return "set it in the chart's values"
+        return " ".join(f"--set {name}=VALUE" for name in names)
+
+    def _values(self) -> list[tuple[str, str, Key | None]]:
+        definitions = self._definitions().items()
+        return [(name, value, key) for name, (value, key) in definitions if value is not None]
+
+    def _definition_of(self, name: str) -> _Definition:
+        return self._definitions().get(name, _Definition())
+
+    def _definitions(self) -> dict[str, _Definition]:
+        """Return the container's variables in the order in which Kubernetes defines them."""
+        if self._cached_definitions is None:
+            definitions: dict[str, _Definition] = {}
+            for name, definition in _declared_variables(self.container):
+                definitions.pop(name, None)  # A repeated variable moves to the end.
+                definitions[name] = definition
+            self._cached_definitions = definitions
+        return self._cached_definitions
+
+
+@dataclass(slots=True, repr=False)
+class ContainerVariables(DeclaredVariables):
+    """Answers a parser's questions, and records the values that it makes up until `apply`."""
+
     chosen: dict[str, VariableChoice] = field(default_factory=dict)  # Made-up values, by name.
     chosen_files: dict[str, VariableChoice] = field(default_factory=dict)  # The same, by path.
     used: set[str] = field(default_factory=set)  # The variables that the config has asked for.
     public_values: set[str] = field(default_factory=set)  # Not hidden, even if from a Secret.
     replaced_passwords: set[str] = field(default_factory=set)  # Reports must still hide these.
-    _cached_definitions: dict[str, _Definition] | None = None
 
     def get(self, name: Text, role: Role, default: str | None) -> str:
         """Return a variable's value, and note its use. A stand-in is remembered in `chosen`."""
@@ -70,15 +119,19 @@ class ContainerVariables:
             return self._value_of_missing(name, role, default, key)
 
         if _is_in_secret(key) and role in _REPLACED_IN_SECRETS:
-            self.chosen[name] = self._choose(name, role, key)
-            # A shorter password is a placeholder, and hiding it would garble all output.
-            if role == "password" and len(value) > 3:
-                self.replaced_passwords.add(value)
-            return self.chosen[name].value
-
-        if role in ("mechanism", "protocol"):
+            return self._replace_secret(name, role, key, value)
+        if role in ("mechanism", "protocol"):  # Reports name these, as in "SASL_SSL, PLAIN".
             self.public_values.add(value)
+
+        # Kubernetes expands `$(NAME)` only in a literal value, not in one that is read from a key.
         return value if key else self.expand(value, role, within=name)
+
+    def _replace_secret(self, name: Text, role: Role, key: Key | None, real_value: str) -> str:
+        self.chosen[name] = self._choose(name, role, key)
+        # A shorter password is a placeholder, and hiding it would garble all output.
+        if role == "password" and len(real_value) > 3:
+            self.replaced_passwords.add(real_value)
+        return self.chosen[name].value
 
     def expand(self, text: str, role: Role = "", within: str = "") -> str:
         """Expand `$(NAME)` as Kubernetes does, as in `--brokers=$(KAFKA_HOST):9092`.
@@ -104,48 +157,25 @@ class ContainerVariables:
             return self.chosen_files[path].value
 
         files = self.container.find(path)
-        key = self.container.keys().get(path)
-        is_replaced = _is_in_secret(key) and role in _REPLACED_IN_SECRETS
-        if files and key and not is_replaced:
+        key = self.container.keys_by_path().get(path)
+        is_mounted = bool(files) and key is not None
+        must_be_replaced = _is_in_secret(key) and role in _REPLACED_IN_SECRETS
+        if is_mounted and not must_be_replaced:
             return files[0].text.strip()
-        if not role and not CREDENTIAL_NAME.search(path):
-            return KNOWN_AT_RUN_TIME
+
+        has_known_use = role or CREDENTIAL_NAME.search(path)
+        if not has_known_use:
+            return KNOWN_AT_RUN_TIME  # This wildcard leaves the content open.
 
         self.chosen_files[path] = self._choose(path, role, key)
         return self.chosen_files[path].value
 
-    def plain_values(self) -> dict[str, str]:
-        """Return the values that the input has, except those from Secrets."""
-        values = {}
-        for name, (value, key) in self._definitions().items():
-            if value is not None and not _is_in_secret(key):
-                values[name] = value
-        return values
-
-    def all_values(self) -> dict[str, str]:
-        """Return the values that the input has, with those from Secrets last."""
-        definitions = self._definitions().items()
-        values = {name: value for name, (value, _) in definitions if value is not None}
-        return self.plain_values() | values
-
-    def is_unset(self, name: str) -> bool:
-        """Return whether neither the input nor the container runtime gives a variable a value."""
-        return self._definition_of(name).value is None and not _SET_BY_RUNTIME.fullmatch(name)
-
-    def missing(self) -> list[str]:
-        """Return the variables that read a Secret, a ConfigMap or a key that the input lacks."""
-        return [name for name, (value, _) in self._definitions().items() if value is None]
-
     def guessed(self) -> set[str]:
+        """Return the variables that got a filler word, because nothing told their use."""
         return {choice.name for choice in self.chosen.values() if choice.is_guess}
 
     def set_address(self, name: Text, address: str) -> None:
         self.chosen[name] = VariableChoice(name, "url", address, self._definition_of(name).key)
-
-    def how_to_set(self, *names: str) -> str:
-        if self.container.draft.kind == "chart":
-            return "set it in the chart's values"
-        return " ".join(f"--set {name}=VALUE" for name in names)
 
     def apply(self) -> None:
         """Write the chosen values into the objects, and tell the user about each."""
@@ -196,6 +226,7 @@ class ContainerVariables:
             if not role and name.endswith("_FILE"):
                 return ""  # A made-up path would be worse than none.
 
+        # An option such as a time-out must not be made up, but the config's own default will do.
         if role == "tuning" and default is not None:
             self.chosen[name] = VariableChoice(name, role, default, key)
         else:
@@ -203,6 +234,7 @@ class ContainerVariables:
         return self.chosen[name].value
 
     def _choose(self, name: Text, role: Role, key: Key | None) -> VariableChoice:
+        """Make up a value, or refuse to if the variable is an option such as BUFFER_SIZE."""
         if is_tuning(name, role):
             raise mistake(
                 name,
@@ -210,19 +242,6 @@ class ContainerVariables:
                 f"give it the value that it has in production: {self.how_to_set(name)}",
             )
         return choose_value(name, role, key, self.container.draft.name)
-
-    def _definition_of(self, name: str) -> _Definition:
-        return self._definitions().get(name, _Definition())
-
-    def _definitions(self) -> dict[str, _Definition]:
-        """Return the container's variables in the order in which Kubernetes defines them."""
-        if self._cached_definitions is None:
-            definitions: dict[str, _Definition] = {}
-            for name, definition in _declared_variables(self.container):
-                definitions.pop(name, None)  # A repeated variable moves to the end.
-                definitions[name] = definition
-            self._cached_definitions = definitions
-        return self._cached_definitions
 
 
 def _declared_variables(container: Container) -> Iterator[tuple[str, _Definition]]:

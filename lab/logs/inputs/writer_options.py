@@ -24,12 +24,16 @@ Route = Sequence[PodRule]
 """A route has the rules that a line must pass between an input and an output."""
 _TRIES_MAX = 3000
 """This many tries take under a second, and cover a rule with three fields and ten values."""
+_WORDS_MAX = 30
+_FIELDS_MAX = 6
+_FALLBACK_WORDS = ("test", "true")
+"""These are tried last, for a rule that excludes its own words or only requires a key."""
 _REGEX_SYNTAX = re.compile(r"\\[A-Za-z]|\(\?\w+[:)]|\[.*?\]|\.[*+]|\{.*?\}")
 """This matches the parts of a regex that are not literal text, such as `(?i)`, `[a-z]` or `.*`."""
 
 
-def find_options(route: Route, writers: WriterPods) -> list[str]:
-    """Return the options with which no rule of a route drops the writers, or none if that fails."""
+def find_options(route: Route, writers: WriterPods) -> list[str] | None:
+    """Return the options with which no rule of a route drops the writers, or None if that fails."""
     changed = writers
     while dropping := dropping_rules(route, changed):
         obstacle = dropping[0]
@@ -37,7 +41,7 @@ def find_options(route: Route, writers: WriterPods) -> list[str]:
         proposals = itertools.islice(_proposals(obstacle.keeps, changed), _TRIES_MAX)
         solution = next((pods for pods in proposals if not dropping_rules(must_pass, pods)), None)
         if solution is None:
-            return []
+            return None
         changed = solution
     return _options_between(writers, changed)
 
@@ -61,15 +65,17 @@ def words_in(texts: Sequence[str]) -> list[str]:
     for text in texts:
         literal = _REGEX_SYNTAX.sub(" ", text).replace("\\", "")
         words += re.findall(r"[\w.-]+", literal)
-    return [re.sub(r"^(?=-)|(?<=-)$", "a", word) for word in words]
+    words = [f"a{word}" if word.startswith("-") else word for word in words]
+    return [f"{word}a" if word.endswith("-") else word for word in words]
 
 
 def _proposals(test: PodCondition, writers: WriterPods) -> Iterator[WriterPods]:
     """Yield the writers with the test's words in one of its fields, then in two, then in three."""
-    words = list(dict.fromkeys([*words_in(test.texts)[:30], "test", "true"]))
-    settable = list(filter(has_option, test.fields))[:6]
+    words = list(dict.fromkeys([*words_in(test.texts)[:_WORDS_MAX], *_FALLBACK_WORDS]))
+    settable = list(filter(has_option, test.fields))[:_FIELDS_MAX]
     for count in (1, 2, 3):
         for fields in itertools.combinations(settable, count):
+            # The caller limits only the valid proposals, so the invalid ones need a limit here.
             for values in itertools.islice(itertools.product(words, repeat=count), _TRIES_MAX):
                 with suppress(Refused):  # A word may not be valid in its field.
                     yield _with_values(writers, fields, values)
@@ -85,8 +91,8 @@ def _with_values(
             writers = replace(writers, namespace_labels={**writers.namespace_labels, key: value})
         elif kind == "annotation":
             writers = replace(writers, annotations={**writers.annotations, key: value})
-        else:
-            # In its own namespace, the lab finds its pods by the name label, so the writers move.
+        elif kind == "label":
+            # `WriterPods` refuses this label in the lab's namespace, so another one is needed.
             if key == NAME_LABEL and writers.namespace == LAB_NAMESPACE:
                 writers = replace(writers, namespace=LABELLED_NAMESPACE)
             writers = replace(writers, labels={**writers.labels, key: value})

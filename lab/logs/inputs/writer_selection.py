@@ -7,7 +7,6 @@ route keep their pod. The result is a set of sentences for the user, such as:
     To test it, use --writer-namespace shop.
 """
 
-import itertools
 from collections.abc import Sequence
 
 from lab.core.formatting import join_with_and
@@ -17,41 +16,48 @@ from lab.logs.inputs.writer_options import Route, dropping_rules, find_options, 
 from lab.logs.writer_pods import OPTIONS, WriterPods
 
 
-def select_writers(routes: Sequence[Route], writers: WriterPods) -> Coverage:
+def describe_route_coverage(routes: Sequence[Route], writers: WriterPods) -> Coverage:
     """Tell which routes drop the writers' lines, and which options would change that."""
-    open_routes = [route for route in routes if not dropping_rules(route, writers)]
-    if routes and not open_routes:
-        return _without_open_route(routes, writers)
+    dropping = [route for route in routes if dropping_rules(route, writers)]
+    keeping = [route for route in routes if not dropping_rules(route, writers)]
+    if dropping and not keeping:
+        return _warn_that_all_routes_drop(routes, writers)
 
-    untested = []
-    for route in routes:
-        if dropping := dropping_rules(route, writers):
-            sentence = f"{_describe(dropping[0], 'drops the writers')}, so its route gets no line."
-            if options := find_options(route, writers):
-                sentence += f" To test it, use {' '.join(options)}."
-            untested.append(sentence)
-
-    for rule in itertools.chain(*open_routes):
-        if rule.keeps.holds(writers):
-            outcome = "It keeps the writers, and is not tested with other pods."
-        else:
-            outcome = _describe_unknown_outcome(rule)
-        untested.append(f"{_describe(rule, 'selects pods')}. {outcome}")
+    # Even a rule that keeps the writers is partly untested, since no pod shows what it drops.
+    untested = [_describe_dropping_route(route, writers) for route in dropping]
+    untested += [_describe_passed_rule(rule, writers) for route in keeping for rule in route]
     return Coverage(untested=untested)
 
 
-def _without_open_route(routes: Sequence[Route], writers: WriterPods) -> Coverage:
-    """Warn that no line arrives, and name the options that open the first route that has any."""
+def _describe_dropping_route(route: Route, writers: WriterPods) -> str:
+    rule = dropping_rules(route, writers)[0]
+    sentence = f"{_describe(rule, 'drops the writers')}, so its route gets no line."
+    if options := find_options(route, writers):
+        sentence += f" To test it, use {' '.join(options)}."
+    return sentence
+
+
+def _describe_passed_rule(rule: PodRule, writers: WriterPods) -> str:
+    selects = _describe(rule, "selects pods")
+    if rule.keeps.holds(writers) is None:
+        return f"{selects}. {_describe_unknown_outcome(rule)}"
+    return f"{selects}. It keeps the writers, and is not tested with other pods."
+
+
+def _warn_that_all_routes_drop(routes: Sequence[Route], writers: WriterPods) -> Coverage:
+    """Warn that no line arrives, with the options for the first route that options can fix."""
     for route in routes:
         if options := find_options(route, writers):
             rule = dropping_rules(route, writers)[0]
-            return Coverage(warnings=[_no_line(rule, f"Add {' '.join(options)}")], options=options)
+            return Coverage(
+                warnings=[_no_line_warning(rule, f"Add {' '.join(options)}")], options=options
+            )
 
     rule = dropping_rules(routes[0], writers)[0]
-    return Coverage(warnings=[_no_line(rule, _advice_for_rule_alone(rule, writers))])
+    return Coverage(warnings=[_no_line_warning(rule, _advice_for_rule_alone(rule, writers))])
 
 
-def _no_line(rule: PodRule, advice: str) -> str:
+def _no_line_warning(rule: PodRule, advice: str) -> str:
     cause = _describe(rule, "drops the writers")
     return f"{cause}, so no line arrives unless it takes another route. {advice}"
 
@@ -65,30 +71,38 @@ def _describe(rule: PodRule, action: str) -> str:
 
 
 def _advice_for_rule_alone(rule: PodRule, writers: WriterPods) -> str:
-    """Advise on one rule of a route that cannot be passed. Its rules may be on other branches."""
+    """Advise on one rule, if no options pass its whole route.
+
+    That can still help, because the config may not apply all of the route's rules to one line.
+    """
     if options := find_options([rule], writers):
         return f"This rule alone keeps them with {' '.join(options)}"
-    if not any(map(has_option, rule.keeps.fields)):
+
+    settable, fixed = _split_fields(rule)
+    if not settable:
         return "No option changes that, so remove the rule for the test."
-    if all(map(has_option, rule.keeps.fields)):
+    if not fixed:
         return f"Give them matching values with {OPTIONS}, or remove the rule for the test."
-    return f"No option changes the {_fixed_fields(rule)}, so remove that condition for the test."
+    return f"No option changes the {join_with_and(fixed)}, so remove that condition for the test."
 
 
 def _describe_unknown_outcome(rule: PodRule) -> str:
     doubt = "The lab cannot tell whether it keeps the writers"
-    if all(map(has_option, rule.keeps.fields)):
+    settable, fixed = _split_fields(rule)
+    if not fixed:
         return f"{doubt}; if no line arrives, use {OPTIONS}."
 
     text = (
-        f"{doubt}. No option changes the {_fixed_fields(rule)}, "
+        f"{doubt}. No option changes the {join_with_and(fixed)}, "
         "so remove that condition if no line arrives."
     )
-    if any(map(has_option, rule.keeps.fields)):
+    if settable:
         text += " Options named --writer-* set the rest."
     return text
 
 
-def _fixed_fields(rule: PodRule) -> str:
-    """Name the fields of a rule that no option can set, as in "container and controller kind"."""
-    return join_with_and([str(field) for field in rule.keeps.fields if not has_option(field)])
+def _split_fields(rule: PodRule) -> tuple[list[str], list[str]]:
+    """Name the fields of a rule that an option can set, and the others, such as "container"."""
+    settable = [str(field) for field in rule.keeps.fields if has_option(field)]
+    fixed = [str(field) for field in rule.keeps.fields if not has_option(field)]
+    return settable, fixed

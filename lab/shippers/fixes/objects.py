@@ -113,7 +113,7 @@ def config_place(config: ShipperConfig, file: str) -> ConfigPlace:
         Refused: the input does not have this file.
     """
     container = config.container
-    if key := container.keys().get(posixpath.normpath(file)):
+    if key := container.keys_by_path().get(posixpath.normpath(file)):
         holder = container.draft.find(key.kind, container.namespace, key.name)
         if holder and key.key in container.entries(key.kind, key.name):
             return ConfigPlace(holder, text_field(key.kind), key.key)

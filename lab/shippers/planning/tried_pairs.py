@@ -10,7 +10,7 @@ from typing import Literal
 from lab.core.image_names import split_image_name
 from lab.logs.deployment import OTHER_PROGRAM, Deployment, OutputKind
 from lab.logs.formats.table import FORMATS
-from lab.logs.inputs.programs import UNKNOWN_PROGRAM
+from lab.logs.inputs.programs import UNKNOWN_PROGRAM_PREFIX
 from lab.logs.plan import PROTOCOLS
 
 TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without faults"]] = {
@@ -52,7 +52,7 @@ def untried_sentences(deployment: Deployment) -> list[str]:
 def _program_name(deployment: Deployment) -> str:
     if deployment.program != OTHER_PROGRAM:
         return FORMATS[deployment.program].title
-    if not deployment.program_title.startswith(UNKNOWN_PROGRAM):
+    if not deployment.program_title.startswith(UNKNOWN_PROGRAM_PREFIX):
         return deployment.program_title
 
     _registry, repository, _tag = split_image_name(deployment.images[0])

@@ -10,7 +10,7 @@ from lab.core.errors import Refused
 from lab.faults.line_writers import LineWriters
 from lab.logs.deployment import Output, RateLimit, ShipperInput
 from lab.logs.load import load_deployment
-from lab.logs.topics import separate_outputs
+from lab.logs.topics import merge_kafka_outputs
 from lab.logs.writer_pods import WriterPods
 from lab.shippers.testbed import Testbed
 from tests.support.fakes import FakeClock
@@ -191,7 +191,8 @@ def test_two_clusters_with_one_topic_name_are_named_as_not_tested(load):
 )
 def test_outputs_whose_topics_can_be_equal_are_merged(topics, titles):
     assert [
-        output.title for output in separate_outputs([Output((topic,)) for topic in topics.split()])
+        output.title
+        for output in merge_kafka_outputs([Output((topic,)) for topic in topics.split()])
     ] == titles
 
 

@@ -53,7 +53,7 @@ def test_only_what_is_new_at_a_host_path_is_removed(tmp_path):
     ):
         (root / folder).mkdir(parents=True)
     for _ in range(2):
-        host_paths.remove_new_host_paths(node, ["one"])
+        host_paths.delete_new_paths_and_record(node, ["one"])
     left = sorted(str(path.relative_to(root)) for path in root.rglob("*"))
     assert left == [
         "lib",

@@ -15,7 +15,7 @@ SECRET = "made-up-token"
 
 @pytest.fixture
 def cause(monkeypatch):
-    monkeypatch.setattr(no_lines, "log_tail", lambda *_: "the log")
+    monkeypatch.setattr(no_lines, "quoted_deployment_log", lambda *_: "the log")
     deployment = replace(
         shipper("it", ("json", HttpAddress("logs.example", 80))), secrets=frozenset({SECRET})
     )

@@ -12,7 +12,7 @@ from lab.logs.formats.pod_expressions import expression_test
 from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.text import TextFile
 from lab.logs.formats.vrl_aborts import script_keeps
-from lab.logs.inputs.writer_selection import select_writers
+from lab.logs.inputs.writer_selection import describe_route_coverage
 from lab.logs.load import load_deployment
 from lab.logs.writer_pods import WriterPods, parse_pairs
 from tests.support.shipper_inputs import load, manifests, refusal, write
@@ -66,7 +66,7 @@ def promtail(*jobs):
 
 
 def selected(text, writers=None):
-    return select_writers(
+    return describe_route_coverage(
         relabeling_routes([TextFile("/config", "config", text)]), writers or WriterPods()
     )
 

@@ -4,7 +4,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from lab.logs.arrivals import LINE_ID_PATTERN, LINE_START_PATTERN
+from lab.logs.line_ids import LINE_ID_PATTERN, LINE_START_PATTERN
 from lab.logs.tally import parse
 
 

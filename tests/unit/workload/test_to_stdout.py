@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 
 from lab.core.paths import project
-from lab.logs.arrivals import LINE_ID_PATTERN
+from lab.logs.line_ids import LINE_ID_PATTERN
 from lab.logs.tally import parse
 
 PROGRAM = project() / "manifests" / "factors" / "stdout" / "to_stdout.py"

@@ -13,7 +13,7 @@ from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.core.errors import Aborted, TimedOut
 from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
-from lab.logs.containers import indented
+from lab.logs.containers import quoted_log
 from lab.logs.deployment import Deployment
 from lab.logs.destinations.http_servers import pod
 from lab.logs.destinations.http_servers.destination import proxy_path
@@ -72,7 +72,7 @@ class HttpInstaller:
             name = container["name"]
             if ended := container["state"].get("terminated"):
                 exit_status = f"{ended['exitCode']} ({ended.get('reason')})"
-                log = indented(ended.get("message", ""))
+                log = quoted_log(ended.get("message", ""))
                 cause = f"it exited with {exit_status}; its log ends with:\n{log}"
                 raise Aborted(f"start the lab's {name}", cause, "lab doctor")
             if waiting := container["state"].get("waiting"):

@@ -12,11 +12,10 @@ from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, listed, section, sections
 from lab.logs.inputs import manifests
-from lab.logs.inputs.chart import inline_values
 from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.manifests import read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
-from lab.logs.inputs.release import Origin, Release, WrappedValues, is_local
+from lab.logs.inputs.release import Origin, Release, WrappedValues, inline_values, is_local
 from lab.logs.inputs.wrappers.argo_models import Application, Helm, Parameter, Source
 from lab.logs.inputs.wrappers.candidates import Candidate
 from lab.logs.inputs.wrappers.kustomization import patched, render_kustomization

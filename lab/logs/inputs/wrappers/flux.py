@@ -10,9 +10,8 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
 from lab.logs.formats.text import TextFile, section
-from lab.logs.inputs.chart import inline_values
 from lab.logs.inputs.manifests import read_text_file, shown_path
-from lab.logs.inputs.release import Origin, Release, is_local
+from lab.logs.inputs.release import Origin, Release, inline_values, is_local
 from lab.logs.inputs.wrappers.candidates import Candidate
 from lab.logs.inputs.wrappers.fields import Fields, Metadata
 from lab.logs.inputs.wrappers.flux_values import ValuesFrom, ValuesReference

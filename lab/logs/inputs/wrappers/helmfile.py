@@ -16,11 +16,10 @@ from lab.adapters import shell
 from lab.core.errors import Refused
 from lab.logs.formats.text import TextFile, section
 from lab.logs.formats.yaml_files import yaml_documents
-from lab.logs.inputs.chart import inline_values
 from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.manifests import RENDER_TIMEOUT_S, read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
-from lab.logs.inputs.release import Origin, Release
+from lab.logs.inputs.release import Origin, Release, inline_values
 from lab.logs.inputs.wrappers.candidates import Candidate
 from lab.logs.inputs.wrappers.fields import Fields
 from lab.logs.inputs.wrappers.renderer import Renderer

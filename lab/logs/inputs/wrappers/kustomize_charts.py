@@ -18,7 +18,7 @@ from lab.logs.formats.yaml_files import yaml_documents
 from lab.logs.inputs import chart as charts
 from lab.logs.inputs import overlay
 from lab.logs.inputs.manifests import read_text_file, shown_path
-from lab.logs.inputs.release import Origin, Release, is_local
+from lab.logs.inputs.release import Origin, Release, inline_values, is_local
 from lab.logs.inputs.wrappers.candidates import Candidate, UnknownRelease
 from lab.logs.inputs.wrappers.fields import Fields
 from lab.logs.inputs.wrappers.renderer import GENERATED_NAME, Renderer
@@ -201,7 +201,7 @@ def _values(
         origin = Origin(GENERATOR_KIND, entry.generator, ("valuesInline",))
     else:
         origin = Origin("kustomization", entry.release_name or entry.name, ("valuesInline",))
-    inline = charts.inline_values(entry.values_inline, release.label, origin)
+    inline = inline_values(entry.values_inline, release.label, origin)
     files = [read(entry.values_file)] if entry.values_file else []
 
     if not entry.values_inline or entry.values_merge == "override":

@@ -29,7 +29,7 @@ _SAME_IF_EMPTY = (*_KEY_BY_UNORDERED_LIST, "annotations", "args", "securityConte
 def normal_objects(draft: Draft, source: ShipperInput) -> dict[tuple[str, str, str], Object]:
     """Return the rendered objects in their normal form, by their kind, namespace and name."""
     config = read_config(draft, source)
-    key_by_file = config.container.keys()
+    key_by_file = config.container.keys_by_path()
     config_keys = {key_by_file[file.path] for file in config.files if file.path in key_by_file}
     stable_names = _names_without_hashes(draft)
 

@@ -42,7 +42,7 @@ def _is_piped(source: ShipperInput) -> bool:
 
 
 def _config_texts_in_secrets(config: ShipperConfig) -> set[str]:
-    keys = config.container.keys()
+    keys = config.container.keys_by_path()
     paths = {path for path, key in keys.items() if key.kind == "Secret"}
     return {file.text.strip() for file in config.files if file.path in paths}
 

@@ -14,7 +14,7 @@ from lab.logs.formats.fluent_bit import LOCAL_OUTPUTS
 from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import Setting
 from lab.logs.inputs.globs import matches
-from lab.logs.inputs.logs import writer_files
+from lab.logs.inputs.writer_logs import writer_files
 from lab.logs.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import EditScope, log_paths

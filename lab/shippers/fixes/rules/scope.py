@@ -16,7 +16,7 @@ from lab.logs.formats.text import Text, where
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.logs.image_versions import image_version, parse_version
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
-from lab.logs.inputs.logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
+from lab.logs.inputs.writer_logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.user_files import sets_limit

@@ -26,46 +26,26 @@ _EXAMPLE_POD = "app-5d9c7b6f4d-x7k2p"
 _PATTERN_BY_FOLDER = {PODS_FOLDER: POD_LOGS, LINKS_FOLDER: f"{LINKS_FOLDER}/{POD_LOG_LINKS}"}
 
 
-def connect_pod_logs(container: Container, settings: Settings, pods: WriterPods) -> list[LogPath]:
+def connect_pod_logs(
+    container: Container, settings: Settings, writers: WriterPods
+) -> list[LogPath]:
     """Return the paths that read the writers' logs. If none does, change the config or the pod."""
-    key = settings.needed_annotation
-    if key and pods.annotations.get(key, "").lower() != "true":
-        raise mistake(
-            key,
-            f"it reads only pods with the annotation {key}, which the lab's pods lack",
-            f"in a shipper test, add --writer-annotation {key}=true; "
-            "otherwise enable hints.default_config",
-        )
+    _require_annotation(settings, writers)
 
     folder_by_path = {}
     for path in settings.log_paths:
-        if folder := _matched_folder(container, path.pattern, pods.namespace):
+        if folder := _matched_folder(container, path.pattern, writers.namespace):
             folder_by_path[path] = folder
     if not folder_by_path:
-        return [_redirect_a_path(container, settings, pods)]
+        return [_redirect_a_path(container, settings, writers)]
 
-    # A path that matches may still exclude the writers. If all do, the first one is refused.
-    matching = list(folder_by_path)
-    reading = [path for path in matching if reads_writers(container, path, pods.namespace)]
-    checked = reading[0] if reading else matching[0]
-    _check_readable(container, checked, folder_by_path[checked], pods)
+    # A path whose pattern matches may still exclude the writers.
+    reading = [path for path in folder_by_path if reads_writers(container, path, writers.namespace)]
+    if not reading:
+        first_path, folder = next(iter(folder_by_path.items()))
+        _refuse_exclusion(container, first_path, folder, writers)
+    _require_link_targets(container, reading[0], folder_by_path[reading[0]])
     return reading
-
-
-def _redirect_a_path(container: Container, settings: Settings, pods: WriterPods) -> LogPath:
-    """Make one of the config's paths find the writers' logs, and return it."""
-    for path in settings.log_paths:
-        if _try_replacing_pattern(container, path, pods):
-            return path
-    for path in settings.log_paths:
-        if _try_mounting_logs(container, settings, path, pods):
-            return path
-
-    patterns = join_with_and(list(dict.fromkeys(settings.log_patterns)))
-    cause = f"it reads {patterns}, where the lab cannot put the logs of several pods"
-    option = namespace_option(container, settings.log_paths[0])
-    advice = option or f"for the test, let it read {PODS_FOLDER}/*/*/*.log"
-    raise mistake(settings.log_patterns[0], cause, advice)
 
 
 def reads_writers(container: Container, path: LogPath, namespace: str) -> bool:
@@ -105,6 +85,34 @@ def writer_files(namespace: str) -> list[str]:
     return [f"{folder}/{log}" for folder, log in _example_logs(namespace).items()]
 
 
+def _require_annotation(settings: Settings, writers: WriterPods) -> None:
+    """Refuse writers without the annotation that a config demands, as Filebeat's hints can."""
+    key = settings.needed_annotation
+    if key and writers.annotations.get(key, "").lower() != "true":
+        raise mistake(
+            key,
+            f"it reads only pods with the annotation {key}, which the lab's pods lack",
+            f"in a shipper test, add --writer-annotation {key}=true; "
+            "otherwise enable hints.default_config",
+        )
+
+
+def _redirect_a_path(container: Container, settings: Settings, writers: WriterPods) -> LogPath:
+    """Make one of the config's paths find the writers' logs, and return it."""
+    for path in settings.log_paths:
+        if _try_replacing_pattern(container, path, writers):
+            return path
+    for path in settings.log_paths:
+        if _try_mounting_logs(container, settings, path, writers):
+            return path
+
+    patterns = join_with_and(list(dict.fromkeys(settings.log_patterns)))
+    cause = f"it reads {patterns}, where the lab cannot put the logs of several pods"
+    option = namespace_option(container, settings.log_paths[0])
+    advice = option or f"for the test, let it read {PODS_FOLDER}/*/*/*.log"
+    raise mistake(settings.log_patterns[0], cause, advice)
+
+
 def _example_logs(namespace: str) -> dict[str, str]:
     """Return the name of a writer's log within each of the kubelet's folders."""
     pod_uid = "0b5e7c1a-93d4-4f6e-8a27-c41d9e0f3b68"
@@ -117,17 +125,28 @@ def _example_logs(namespace: str) -> dict[str, str]:
 
 def _matched_folder(container: Container, pattern: str, namespace: str) -> str | None:
     """Return the kubelet's folder in which a pattern finds a writer's log, through the mounts."""
-    start = fixed_folder(pattern)
-    on_node = container.node_path(start)
+    pattern_on_node = _pattern_on_node(container, pattern)
     for folder, log in _example_logs(namespace).items():
         file = f"{folder}/{log}"
-        # If the node's /var/log is mounted at /host, /host/pods/** means /var/log/pods/**.
-        if on_node and matches(posixpath.join(on_node, posixpath.relpath(pattern, start)), file):
+        if pattern_on_node and matches(pattern_on_node, file):
             return folder
         # The pattern may also start above the mount, as /var/**/*.log does.
-        if matches(pattern, file) and container.node_path(folder) == folder:
+        if matches(pattern, file) and _is_mounted_at_same_path(container, folder):
             return folder
     return None
+
+
+def _pattern_on_node(container: Container, pattern: str) -> str | None:
+    """Translate a pattern: with the node's /var/log at /host, /host/a/** gives /var/log/a/**."""
+    start = fixed_folder(pattern)
+    start_on_node = container.node_path(start)
+    if not start_on_node:
+        return None
+    return posixpath.join(start_on_node, posixpath.relpath(pattern, start))
+
+
+def _is_mounted_at_same_path(container: Container, node_folder: str) -> bool:
+    return container.node_path(node_folder) == node_folder
 
 
 def _excluding_pattern(path: LogPath, folder: str, namespace: str) -> str | None:
@@ -139,16 +158,20 @@ def _excluding_pattern(path: LogPath, folder: str, namespace: str) -> str | None
     return None
 
 
-def _check_readable(container: Container, path: LogPath, folder: str, pods: WriterPods) -> None:
-    """Refuse a path that finds the writers' logs in a folder, but skips or cannot open them."""
-    if excluding := _excluding_pattern(path, folder, pods.namespace):
-        cause = f"it skips {excluding}, and so the logs of the lab's pods ({pods.describe()})"
+def _refuse_exclusion(
+    container: Container, path: LogPath, folder: str, writers: WriterPods
+) -> None:
+    """Raise an error if the input of this path excludes the writers' logs in a folder."""
+    if excluding := _excluding_pattern(path, folder, writers.namespace):
+        cause = f"it skips {excluding}, and so the logs of the lab's pods ({writers.describe()})"
         advice = "remove that pattern for the test"
         if option := namespace_option(container, path):
             advice = f"in a shipper test, use {option}; otherwise remove that pattern"
         raise mistake(excluding, cause, advice)
 
-    if folder == LINKS_FOLDER and container.node_path(PODS_FOLDER) != PODS_FOLDER:
+
+def _require_link_targets(container: Container, path: LogPath, folder: str) -> None:
+    if folder == LINKS_FOLDER and not _is_mounted_at_same_path(container, PODS_FOLDER):
         cause = (
             f"the files in {LINKS_FOLDER} are links to {PODS_FOLDER}, "
             "which the container does not mount"
@@ -156,30 +179,28 @@ def _check_readable(container: Container, path: LogPath, folder: str, pods: Writ
         raise mistake(path.pattern, cause, "mount the node's /var/log at /var/log")
 
 
-def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods) -> bool:
-    """Replace a pattern for other pods' logs by the writers'. Return whether that was possible."""
+def _try_replacing_pattern(container: Container, path: LogPath, writers: WriterPods) -> bool:
+    """Replace a pattern for other pods' logs by the writers'. Return whether the config had one.
+
+    Raises:
+        Refused: the shipper could not read the writers' logs even with the new pattern.
+    """
     pattern = path.pattern
     if not any(is_within(pattern, folder) for folder in NODE_LOG_FOLDERS):
         return False
 
     folder = LINKS_FOLDER if is_within(pattern, LINKS_FOLDER) else PODS_FOLDER
-    if container.node_path(folder) != folder:
-        cause = f"it reads {pattern}, but the container does not mount that folder of the node"
-        raise mistake(pattern, cause, f"add a hostPath for {folder}")
-    if is_within(pattern, _DOCKER_FOLDER):
-        raise mistake(
-            pattern,
-            f"it reads Docker's JSON files in {_DOCKER_FOLDER}, and the lab's nodes run containerd",
-            f"let it read {LINKS_FOLDER}/*.log, and parse the lines as CRI",
-        )
-
-    replacement = _PATTERN_BY_FOLDER[folder]
-    keys = [key for key in container.keys().values() if pattern in container.text_of(key)]
+    _refuse_unreachable_folder(container, pattern, folder)
+    keys = [key for key in container.keys_by_path().values() if pattern in container.text_of(key)]
     if not keys:
         return False
+
+    # Only the pattern changes, so the input's exclusions still apply.
+    _refuse_exclusion(container, path, folder, writers)
+    _require_link_targets(container, path, folder)
+    replacement = _PATTERN_BY_FOLDER[folder]
     for key in keys:
         container.store(key, container.text_of(key).replace(pattern, replacement))
-    _check_readable(container, path, folder, pods)
 
     sentence = (
         f"The path {pattern} ({pattern.where}) selects other pods than the lab's, "
@@ -191,30 +212,44 @@ def _try_replacing_pattern(container: Container, path: LogPath, pods: WriterPods
     return True
 
 
+def _refuse_unreachable_folder(container: Container, pattern: str, folder: str) -> None:
+    if not _is_mounted_at_same_path(container, folder):
+        cause = f"it reads {pattern}, but the container does not mount that folder of the node"
+        raise mistake(pattern, cause, f"add a hostPath for {folder}")
+    if is_within(pattern, _DOCKER_FOLDER):
+        raise mistake(
+            pattern,
+            f"it reads Docker's JSON files in {_DOCKER_FOLDER}, and the lab's nodes run containerd",
+            f"let it read {LINKS_FOLDER}/*.log, and parse the lines as CRI",
+        )
+
+
 def _try_mounting_logs(
-    container: Container, settings: Settings, path: LogPath, pods: WriterPods
+    container: Container, settings: Settings, path: LogPath, writers: WriterPods
 ) -> bool:
     """Mount the pods' logs in the folder where a pattern starts. Return whether it was done."""
     pattern = path.pattern
     start = fixed_folder(pattern)
-    usable = []
-    for folder, log in _example_logs(pods.namespace).items():
-        can_open = folder == PODS_FOLDER or path.filters.follows_links
-        if can_open and matches(pattern, f"{start}/{log}"):
-            usable.append(folder)
+    logs = _example_logs(writers.namespace)
+    if matches(pattern, f"{start}/{logs[PODS_FOLDER]}"):
+        node_folder = PODS_FOLDER
+    elif path.filters.follows_links and matches(pattern, f"{start}/{logs[LINKS_FOLDER]}"):
+        node_folder = LINKS_FOLDER
+    else:
+        return False
 
     # The new mount must not hide anything that the shipper needs.
     state = [*settings.state_folders, *settings.state_files]
-    needed_paths = [*state, *container.keys(), PODS_FOLDER, "/etc", "/usr"]
-    if not usable or any(is_within(needed, start) for needed in needed_paths):
+    needed_paths = [*state, *container.keys_by_path(), PODS_FOLDER, "/etc", "/usr"]
+    if any(is_within(needed, start) for needed in needed_paths):
         return False
 
-    # The links lead into `PODS_FOLDER`, so the container needs that as well.
-    for target, folder in ((start, usable[0]), (PODS_FOLDER, PODS_FOLDER)):
-        if container.node_path(target) != folder:
-            container.add_mount(target, node_folder_volume(folder), readOnly=True)
+    if container.node_path(start) != node_folder:
+        container.add_mount(start, node_folder_volume(node_folder), readOnly=True)
+    if not _is_mounted_at_same_path(container, PODS_FOLDER):  # The links lead there.
+        container.add_mount(PODS_FOLDER, node_folder_volume(PODS_FOLDER), readOnly=True)
     container.draft.substitutions.append(
-        f"The node's {usable[0]} is mounted at {start}, so that the path {pattern} finds the "
+        f"The node's {node_folder} is mounted at {start}, so that the path {pattern} finds the "
         "pods' logs. Each line there starts with the container runtime's time and stream."
     )
     return True
