@@ -35,15 +35,20 @@ class Block:
     attributes: dict[str, list[Text]] = field(default_factory=dict)
     children: list["Block"] = field(default_factory=list)
 
-    def value(self, name: str) -> Any:
-        """Return an attribute as a text or a list of texts, or else `COMPUTED`."""
-        return _literal_or_computed(self.attributes.get(name, []))
+    def value(self, name: str) -> str | list[Text]:
+        """Return an attribute as a text, a list of texts or `COMPUTED`. A missing one is []."""
+        tokens = self.attributes.get(name, [])
+        if len(tokens) == 1 and _is_string(tokens[0]):
+            return _unquote(tokens[0])
+
+        items = [token for token in tokens if token not in ("[", ",", "]")]
+        return list(map(_unquote, items)) if all(map(_is_string, items)) else COMPUTED
 
     def values_of_children(self, kind: str) -> list[dict[str, Any]]:
-        """Return the attributes of each block of this kind within this block."""
         return [child._values() for child in self.children if child.kind == kind]
 
     def _values(self) -> dict[str, Any]:
+        # A message about a rule takes the line from its keys, since `COMPUTED` has none.
         return {Text(name, self.kind.where): self.value(name) for name in self.attributes}
 
 
@@ -53,25 +58,35 @@ def parse_into(root: Block, file: TextFile) -> None:
     statement: list[Text] = []  # These tokens wait for the line break or brace that ends them.
     open_brackets = 0  # A value in brackets can have several lines.
     for word in _tokens(file):
-        is_attribute = statement[1:2] == ["="]
-        is_header = bool(statement) and not is_attribute
-
+        is_header = bool(statement) and not _is_attribute(statement)
         if word == "{" and is_header and len(stack) < NESTING_MAX:
-            label = statement[1].strip('"') if len(statement) > 1 else ""
-            block = Block(statement[0], label)
-            stack[-1].children.append(block)
-            stack.append(block)
+            _open_block(stack, header=statement)
             statement = []
         elif word in ("\n", "}") and not open_brackets:
-            if is_attribute:
-                name, _, *value = statement
-                stack[-1].attributes[name] = value
-            if word == "}" and len(stack) > 1:
-                stack.pop()
+            _end_statement(stack, statement, closes_block=word == "}")
             statement = []
-        elif word != "\n":
+        elif word != "\n":  # A block beyond the limit of nesting is skipped like a bracket.
             statement.append(word)
             open_brackets = _depth_after(word, open_brackets)
+
+
+def _is_attribute(statement: Sequence[Text]) -> bool:
+    return len(statement) > 1 and statement[1] == "="
+
+
+def _open_block(stack: list[Block], header: Sequence[Text]) -> None:
+    kind, *labels = header
+    block = Block(kind, label=labels[0].strip('"') if labels else "")
+    stack[-1].children.append(block)
+    stack.append(block)
+
+
+def _end_statement(stack: list[Block], statement: Sequence[Text], *, closes_block: bool) -> None:
+    if _is_attribute(statement):
+        name, _, *value = statement
+        stack[-1].attributes[name] = value
+    if closes_block and len(stack) > 1:
+        stack.pop()
 
 
 def _tokens(file: TextFile) -> Iterator[Text]:
@@ -91,15 +106,8 @@ def _depth_after(word: str, depth: int) -> int:
     return depth
 
 
-def _literal_or_computed(tokens: Sequence[Text]) -> Any:
-    items = [word for word in tokens if word not in ("[", ",", "]")]
-    has_only_strings = all(len(item) > 1 and item.startswith(('"', "`")) for item in items)
-    if not has_only_strings:
-        return COMPUTED
-
-    texts = [_unquote(item) for item in items]
-    is_single_string = len(tokens) == len(texts) == 1
-    return texts[0] if is_single_string else texts
+def _is_string(token: str) -> bool:
+    return len(token) > 1 and token.startswith(('"', "`"))
 
 
 def _unquote(string: Text) -> Text:

@@ -1,22 +1,25 @@
 """Reads the configs of Filebeat.
 
-A config is YAML in which a key with dots, such as `output.kafka`, stands for nested keys. All files
-and the `-E KEY=VALUE` options are merged into one tree. Inputs can be in that tree, in external
-files, or in *autodiscover*, which starts an input for each container: either from a template, or
-from the *hints* in the pod's annotations. The fallback values below are Filebeat's defaults.
+A config is YAML in which a key with dots, such as `output.kafka`, stands for nested keys. Inputs
+can be in the config, in external files, or in *autodiscover*, which starts an input for each
+container: either from a template, or from the *hints* in the pod's annotations.
+
+A `Setting` knows its file and path, so that `lab shipper fix` can edit it. That is needed to find
+the inputs; all else reads plain dicts, called `options`. The fallback values are Filebeat's.
+A `role=` tells the reader what kind of value to invent for a variable that is unset.
 """
 
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Literal, NamedTuple
 
 from lab.logs import writer_pods
 from lab.logs.formats import http, kafka
-from lab.logs.formats.filebeat_conditions import condition_test
+from lab.logs.formats.filebeat_conditions import parse_condition
 from lab.logs.formats.format import Format
-from lab.logs.formats.reader import Reader
+from lab.logs.formats.reader import Options, RawValue, Reader
 from lab.logs.formats.settings import InputFilters
 from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where
 from lab.logs.formats.tls import tls_settings
@@ -26,7 +29,7 @@ from lab.logs.formats.yaml_files import yaml_config, yaml_tree
 OVERRIDE = "-E"
 DATA_OPTIONS = ("--path.data", "-path.data")
 INPUTS = "enabled inputs"
-"""The lab adds this key to the tree. It lists the enabled inputs, wherever the config has them."""
+"""Under this extra key of the tree, `lab shipper fix` finds the enabled inputs of all sources."""
 FILE_INPUTS = ("filestream", "log", "container")
 DEFAULT_HINTS_INPUT = {
     "type": "filestream",
@@ -38,12 +41,13 @@ DEFAULT_HINTS_INPUT = {
 """Filebeat 9 starts this input, unless `hints.default_config` has more than `enabled`."""
 
 _HOME = "/usr/share/filebeat"
-_DROPPING_PROCESSORS = ("drop_event", "rate_limit")
+_CONFIG_FOLDER_OPTIONS = ("--path.config", "-path.config")
 _EVENT_FIELD = r"%\{[^}]*\}"  # A topic may contain a field such as %{[kubernetes.namespace]}.
 _TLS_KEYS = ("certificate_authorities", "certificate", "key")
 _IMAGE_BEFORE_9 = re.compile(r":[678]\.[0-9]+\.[^:/]*(?:@.*)?$")  # An example is filebeat:8.17.0.
 _FLUSH_S_BY_PRESET = {"balanced": 10.0, "throughput": 5.0, "scale": 20.0, "latency": 1.0}
-"""A preset of the Elasticsearch output overrides the queue's flush time-out."""
+_BACKOFF_S_BY_PRESET = {"scale": 300.0}
+"""A preset of the Elasticsearch output overrides the queue's flush time-out, and the back-off."""
 _KEY_DOTS_MAX = 5
 """The lab reads no setting that is deeper than `output.elasticsearch.queue.mem.flush.timeout`."""
 
@@ -56,51 +60,54 @@ class _Input(NamedTuple):
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
-    root = _load(reader, paths)
+    root = _load_tree(reader, paths)
     tree = section(root.plain())
     _read_outputs(reader, tree)
 
-    inputs = list(filter(_is_enabled_input, _load_inputs(reader, root["filebeat"])))
-    root.below(INPUTS).children = dict(enumerate(setting for setting, _ in inputs))
+    inputs = list(filter(_is_enabled_input, _find_inputs(reader, root["filebeat"])))
+    _record_providers_and_modules(reader, root["filebeat"])
+    editable_inputs = root.ensure_child(INPUTS)
     for setting, namespace in inputs:
+        editable_inputs.append(setting)
         _read_input(reader, section(setting.plain()), namespace)
     _read_processors(reader, tree.get("processors"))
 
     _read_state_folders(reader, tree)
     flush_timeout = section(tree, "queue", "mem", "flush").get("timeout")
-    reader.settings.add_flush_delay(reader.seconds(flush_timeout, default=10.0))
+    reader.settings.note_flush_delay(reader.seconds(flush_timeout, default=10.0))
     if _is_enabled(reader, section(tree, "http"), default=False):
         reader.settings.metrics_port = reader.port(section(tree, "http").get("port"), default=5066)
     return root
 
 
-def _load(reader: Reader, paths: Sequence[str]) -> Setting:
+def _load_tree(reader: Reader, paths: Sequence[str]) -> Setting:
+    """Merge the files, and then the `-E KEY=VALUE` arguments."""
     syntax = Syntax(reader, lambda key: key.split(".", _KEY_DOTS_MAX), has_dotted_keys=True)
     root = Setting(syntax, paths[0])
     for path in paths:
         for file in reader.open(path):
-            root.load(yaml_config(file), file.path)
+            root.merge(yaml_config(file), file.path)
 
-    for option in reader.options(OVERRIDE):
+    for option in reader.argument_values(OVERRIDE):
         key, _, value = option.partition("=")
-        root.below(Text(key, OVERRIDE)).load(Text(value, OVERRIDE), OVERRIDE, (key,))
+        root.ensure_child(Text(key, OVERRIDE)).merge(Text(value, OVERRIDE), OVERRIDE, (key,))
     return root
 
 
-def _is_enabled(reader: Reader, settings: dict[str, Any], *, default: bool = True) -> bool:
-    return reader.flag(settings.get("enabled"), default=default)
+def _is_enabled(reader: Reader, options: Options, *, default: bool = True) -> bool:
+    return reader.flag(options.get("enabled"), default=default)
 
 
-def _expand_builtins(raw: Any, config_folder: str = _HOME) -> Text:
+def _expand_builtins(raw: RawValue, config_folder: str = _HOME) -> Text:
     """Expand Filebeat's own variables. A field such as ${data.kubernetes.pod.uid} becomes `*`."""
     text = str(raw).replace("${path.config}", config_folder).replace("${path.home}", _HOME)
     return Text(re.sub(r"\$\{(?:data|kubernetes)\.[^}]*\}", "*", text), where(raw))
 
 
-def _read_state_folders(reader: Reader, tree: dict[str, Any]) -> None:
+def _read_state_folders(reader: Reader, tree: Options) -> None:
     # Filebeat obeys the last --path.data.
     data_folder = section(tree, "path").get("data") or f"{_HOME}/data"
-    for option in reader.options(*DATA_OPTIONS):
+    for option in reader.argument_values(*DATA_OPTIONS):
         data_folder = option or data_folder
     reader.record_state(folder=_expand_builtins(data_folder))
 
@@ -115,85 +122,104 @@ def _is_enabled_input(candidate: _Input) -> bool:
     return bool(setting.children) and setting["enabled"].flag(default=True)
 
 
-def _load_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
-    """Yield all inputs, also those that are turned off. Record the providers and modules."""
+def _find_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
+    """Yield the inline, external and discovered inputs, also those that are turned off."""
     inline = filebeat["inputs"]
     yield from map(_Input, inline if isinstance(inline.value, list) else [inline])
 
     external = filebeat["config"]["inputs"]
     if external["path"].exists and external["enabled"].flag(default=True):
         # A relative path starts in Filebeat's home, and not next to the file of -c.
-        folder, *_ = reader.options("--path.config", "-path.config") or [_HOME]
+        folder, *_ = reader.argument_values(*_CONFIG_FOLDER_OPTIONS) or [_HOME]
         for file in reader.open(_expand_builtins(external["path"].value, folder), folder):
-            entries = Setting(filebeat.syntax, file.path).load(listed(yaml_tree(file)), file.path)
+            entries = Setting(filebeat.syntax, file.path).merge(listed(yaml_tree(file)), file.path)
             yield from map(_Input, entries)
 
     for provider in filebeat["autodiscover"]["providers"]:
-        reader.settings.components.add(f"providers.{provider['type'].text()}")
-        for setting in _discovered_inputs(reader, provider):
+        for setting in _discovered_inputs(provider):
             yield _Input(setting, reader.value(provider["namespace"].value))
 
-    for module in filebeat["modules"]:
-        reader.settings.other_inputs.append(reader.value(module["module"].value))
 
-
-def _discovered_inputs(reader: Reader, provider: Setting) -> Iterator[Setting]:
-    """Yield the inputs that autodiscover starts, and warn if the lab's pods may get none."""
-    templates = sections(provider["templates"].plain())
+def _discovered_inputs(provider: Setting) -> Iterator[Setting]:
     for template in provider["templates"]:
         yield from template["config"]
+    if _pods_read_by_hints(provider) != "none":
+        yield _input_for_hints(provider["hints"])
 
+
+def _pods_read_by_hints(provider: Setting) -> Literal["all", "annotated", "none"]:
     hints = provider["hints"]
-    if hints["enabled"].flag():
-        if hints["default_config"]["enabled"].flag(default=True):
-            yield _input_for_hints(hints)
-            return  # Every pod gets this input, so the templates' conditions do not matter.
-        if not templates:
-            # The input is off by default, but a pod's annotation turns it on.
-            yield _input_for_hints(hints)
-            place = where(hints["default_config"].plain())
-            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
-
-    if templates and all("condition" in template for template in templates):
-        reader.settings.warnings.append(
-            f"Each autodiscover template has a condition ({where(templates)}). If none matches the "
-            f"lab's pods, no line arrives; a shipper test adapts them with {writer_pods.OPTIONS}."
-        )
+    if not hints["enabled"].flag():
+        return "none"
+    if hints["default_config"]["enabled"].flag(default=True):
+        return "all"
+    # A pod's annotation can turn the input on. The lab relies on that only without templates.
+    return "none" if sections(provider["templates"].plain()) else "annotated"
 
 
 def _input_for_hints(hints: Setting) -> Setting:
     """Return the config's input for hints, completed by Filebeat's defaults."""
     configured = hints["default_config"]
-    built_in = Setting(configured.syntax, configured.file, is_written=False)
+    built_in = Setting(configured.syntax, configured.file, is_written=False)  # No file has it.
     defaults = located(DEFAULT_HINTS_INPUT, where(hints.plain()))
-    built_in.load(defaults, configured.file, configured.path)
+    built_in.merge(defaults, configured.file, configured.path)
 
-    settings = {key: child for key, child in configured.children.items() if key != "enabled"}
-    if not settings:
+    overrides = {key: child for key, child in configured.children.items() if key != "enabled"}
+    if not overrides:
         return built_in
-    children = {"type": built_in["type"], "paths": built_in["paths"], **settings}
-    return replace(configured, children=children)
+    required: dict[str | int, Setting] = {"type": built_in["type"], "paths": built_in["paths"]}
+    return replace(configured, children={**required, **overrides})
 
 
-def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> None:
-    kind = reader.value(settings.get("type"), default="log")
+def _record_providers_and_modules(reader: Reader, filebeat: Setting) -> None:
+    """Record what autodiscover needs, and warn if it may skip the lab's pods."""
+    for provider in filebeat["autodiscover"]["providers"]:
+        reader.settings.components.add(f"providers.{provider['type'].text()}")
+        hinted_pods = _pods_read_by_hints(provider)
+        templates = sections(provider["templates"].plain())
+        has_only_conditions = templates and all("condition" in entry for entry in templates)
+
+        if hinted_pods == "annotated":
+            place = where(provider["hints"]["default_config"].plain())
+            reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
+        elif hinted_pods == "none" and has_only_conditions:
+            reader.settings.warnings.append(
+                f"Each autodiscover template has a condition ({where(templates)}). "
+                "If none matches the lab's pods, no line arrives; "
+                f"a shipper test adapts them with {writer_pods.OPTIONS}."
+            )
+
+    for module in filebeat["modules"]:
+        reader.settings.other_inputs.append(reader.value(module["module"].value))
+
+
+def _read_input(reader: Reader, options: Options, namespace: str) -> None:
+    kind = reader.value(options.get("type"), default="log")
     reader.settings.components.add(f"inputs.{kind}")
     if kind not in FILE_INPUTS:
         reader.settings.other_inputs.append(kind)
         return
 
     is_deprecated = kind != "filestream" and not _IMAGE_BEFORE_9.search(reader.image)
-    if is_deprecated and not reader.flag(settings.get("allow_deprecated_use")):
+    if is_deprecated and not reader.flag(options.get("allow_deprecated_use")):
         reader.settings.warnings.append(
-            f"Filebeat 9 may refuse the deprecated input {kind} ({where(settings)}). "
+            f"Filebeat 9 may refuse the deprecated input {kind} ({where(options)}). "
             "If it does, give your own version with --image."
         )
 
+    _record_files(reader, kind, options, namespace)
+    for key in options:
+        if key in ("include_lines", "exclude_lines"):
+            reader.settings.add_filter(f"setting {key}", place=key)
+    _read_processors(reader, options.get("processors"))
+
+
+def _record_files(reader: Reader, kind: str, options: Options, namespace: str) -> None:
     # The input filestream has these settings in its scanner, and the older inputs at the top.
-    scanner = section(settings, "prospector", "scanner")
-    interval = scanner.get("check_interval") or settings.get("scan_frequency")
-    excluded = (scanner if kind == "filestream" else settings).get("exclude_files")
-    symlinks = scanner.get("symlinks", settings.get("symlinks"))
+    scanner = section(options, "prospector", "scanner")
+    interval = scanner.get("check_interval") or options.get("scan_frequency")
+    excluded = (scanner if kind == "filestream" else options).get("exclude_files")
+    symlinks = scanner.get("symlinks", options.get("symlinks"))
 
     discovery_s = reader.seconds(interval, default=10.0)
     filters = InputFilters(
@@ -202,48 +228,37 @@ def _read_input(reader: Reader, settings: dict[str, Any], namespace: str) -> Non
         excluded_files=tuple(map(reader.value, listed(excluded))),
         follows_links=reader.flag(symlinks, default=kind == "container"),
     )
-    patterns = [_expand_builtins(path) for path in listed(settings.get("paths"))]
+    patterns = [_expand_builtins(path) for path in listed(options.get("paths"))]
     reader.record_file_input(patterns, discovery_s=discovery_s, filters=filters)
 
-    for key in settings:
-        if key in ("include_lines", "exclude_lines"):
-            reader.settings.add_filter(f"setting {key}", key)
-    _read_processors(reader, settings.get("processors"))
 
-
-def _read_processors(reader: Reader, processors: Any, *, is_conditional: bool = False) -> None:
+def _read_processors(reader: Reader, processors: RawValue, *, is_conditional: bool = False) -> None:
     """Read a list of processors. `is_conditional` says that it is a branch of an `if`."""
     for processor in sections(processors):
-        for name, settings in processor.items():
+        for name, raw in processor.items():
             if name in ("then", "else"):
-                _read_processors(reader, settings, is_conditional=True)
+                _read_processors(reader, raw, is_conditional=True)
             elif name != "if":
-                reader.settings.components.add(f"processors.{name}")
-                if name in _DROPPING_PROCESSORS:
-                    _read_dropping_processor(reader, name, settings, is_conditional=is_conditional)
-                elif name == "script":
-                    _require_script_files(reader, section(settings))
+                _read_processor(reader, name, raw, is_conditional=is_conditional)
 
 
-def _read_dropping_processor(reader: Reader, name: str, raw: Any, *, is_conditional: bool) -> None:
-    settings = section(raw)
-    keeps = None
-    if name == "drop_event" and not is_conditional:
-        keeps = condition_test(settings.get("when")).negated()
-    reader.settings.add_filter(f"processor {name}", name, raw, keeps=keeps)
-
-    # A limit looks like "1000/m".
-    lines, _, unit = reader.value(settings.get("limit"), role="tuning").partition("/")
-    window_s = reader.seconds(f"1{unit.strip()}", default=0.0)
-    reader.settings.add_rate_limit(reader.number(lines, default=0.0), window_s)
-
-
-def _require_script_files(reader: Reader, settings: dict[str, Any]) -> None:
-    for file in listed(settings.get("file")) + listed(settings.get("files")):
-        reader.open_verbatim(_expand_builtins(file), _HOME)
+def _read_processor(reader: Reader, name: str, raw: RawValue, *, is_conditional: bool) -> None:
+    reader.settings.components.add(f"processors.{name}")
+    options = section(raw)
+    if name == "drop_event":
+        keeps = None if is_conditional else parse_condition(options.get("when")).negated()
+        reader.settings.add_filter("processor drop_event", place=name, rule=raw, keeps=keeps)
+    elif name == "rate_limit":
+        reader.settings.add_filter("processor rate_limit", place=name, rule=raw)
+        lines, _, unit = reader.value(options.get("limit"), role="tuning").partition("/")  # 1000/m
+        window_s = reader.seconds(f"1{unit.strip()}", default=0.0)
+        reader.settings.add_rate_limit(reader.number(lines, default=0.0), window_s)
+    elif name == "script":
+        for file in listed(options.get("file")) + listed(options.get("files")):
+            reader.open_verbatim(_expand_builtins(file), _HOME)  # This refuses a missing file.
 
 
-def _read_outputs(reader: Reader, tree: dict[str, Any]) -> None:
+def _read_outputs(reader: Reader, tree: Options) -> None:
     outputs = section(tree, "output")
     cloud = section(tree, "cloud")
     if "id" in cloud and not outputs:  # A Cloud ID alone implies the output to Elasticsearch.
@@ -251,104 +266,108 @@ def _read_outputs(reader: Reader, tree: dict[str, Any]) -> None:
 
     for key in outputs:
         name = Text(key, where(key))
-        settings = section(outputs, name)
-        if not _is_enabled(reader, settings):
+        options = section(outputs, name)
+        if not _is_enabled(reader, options):
             continue
         if name == "kafka":
-            _read_kafka_output(reader, name, settings)
+            _read_kafka_output(reader, name, options)
         else:
-            read = partial(_http_output, reader, name, settings, cloud)
-            http.add_http_output(reader, name, settings, read)
+            build = partial(_http_output, reader, name, options, cloud)
+            http.add_http_output(reader, name, options, build)
 
 
 def _http_output(
-    reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]
+    reader: Reader, name: Text, options: Options, cloud: Options
 ) -> http.HttpOutput | None:
     if name != "elasticsearch":
         return None
-    _refuse_unsupported(reader, name, settings, cloud)
+    _refuse_unsupported(reader, name, options, cloud)
 
-    output = http.HttpOutput(
+    uses_tls = reader.value(options.get("protocol"), role="tuning") == "https"
+    ssl = section(options, "ssl")
+    tls_files = tls_settings(ssl, *_TLS_KEYS) if _is_enabled(reader, ssl) else {}
+    token = _read_api_key(reader, options)
+    preset = reader.value(options.get("preset"), role="tuning")
+    flush_s = reader.seconds(section(options, "queue", "mem", "flush").get("timeout"), default=0.0)
+    return http.HttpOutput(
         kind="opensearch",
-        urls=settings.get("hosts"),
+        urls=options.get("hosts"),
         port=9200,
-        tls=reader.value(settings.get("protocol"), role="tuning") == "https",
-        user=settings.get("username"),
-        password=settings.get("password"),
-        headers=http.header_pairs(settings.get("headers")),
+        tls=uses_tls,
+        tls_files=tls_files,
+        user=options.get("username"),
+        password=options.get("password"),
+        headers=http.header_pairs(options.get("headers")),
+        token=token,
+        flush_s=_FLUSH_S_BY_PRESET.get(preset, flush_s),
+        retry_pause_s=_BACKOFF_S_BY_PRESET.get(preset) or _backoff_s(reader, options),
     )
-    tls = section(settings, "ssl")
-    if _is_enabled(reader, tls):
-        output.tls_files = tls_settings(tls, *_TLS_KEYS)
-
-    if api_key := reader.value(settings.get("api_key"), role="password"):
-        http.record_secrets(reader, api_key, api_key.partition(":")[2])
-        # Filebeat documents only ID:KEY, so the header for another value is unknown.
-        if ":" in api_key:
-            output.token = ("ApiKey", http.in_base64(api_key))
-
-    preset = reader.value(settings.get("preset"), role="tuning")
-    flush_s = reader.seconds(section(settings, "queue", "mem", "flush").get("timeout"), default=0.0)
-    output.flush_s = _FLUSH_S_BY_PRESET.get(preset, flush_s)
-    output.retry_pause_s = 300.0 if preset == "scale" else _backoff_s(reader, settings)
-    return output
 
 
-def _refuse_unsupported(
-    reader: Reader, name: Text, settings: dict[str, Any], cloud: dict[str, Any]
-) -> None:
+def _read_api_key(reader: Reader, options: Options) -> http.Token | None:
+    api_key = reader.value(options.get("api_key"), role="password")
+    _, colon, key = api_key.partition(":")
+    http.record_secrets(reader, api_key, key)
+    # Filebeat documents only ID:KEY, so the header for another value is unknown.
+    return http.Token("ApiKey", http.in_base64(api_key)) if colon else None
+
+
+def _refuse_unsupported(reader: Reader, name: Text, options: Options, cloud: Options) -> None:
     cloud_id = reader.value(cloud.get("id"))
-    kerberos = section(settings, "kerberos")
+    kerberos = section(options, "kerberos")
     uses_kerberos = bool(kerberos) and _is_enabled(reader, kerberos)
     if cloud_id:
         raise http.unsupported_login(name, "an Elastic Cloud ID")
     if uses_kerberos:
         raise http.unsupported_login(name, "Kerberos")
 
-    http.refuse_proxy(reader, settings.get("proxy_url"))
-    if "ca_sha256" in section(settings, "ssl"):
+    http.refuse_proxy(reader, options.get("proxy_url"))
+    if "ca_sha256" in section(options, "ssl"):
         cause = "it pins its CA with ssl.ca_sha256, so it cannot trust the lab's"
         raise mistake(name, cause, "for the test, leave that setting out")
 
 
-def _backoff_s(reader: Reader, settings: dict[str, Any]) -> float:
-    return reader.seconds(section(settings, "backoff").get("max"), default=60.0)
+def _backoff_s(reader: Reader, options: Options) -> float:
+    return reader.seconds(section(options, "backoff").get("max"), default=60.0)
 
 
-def _read_kafka_output(reader: Reader, name: str, settings: dict[str, Any]) -> None:
-    if "kerberos" in settings and _is_enabled(reader, section(settings, "kerberos")):
-        raise kafka.unsupported_login(settings["kerberos"], "Kerberos")
+def _read_kafka_output(reader: Reader, name: str, options: Options) -> None:
+    if "kerberos" in options and _is_enabled(reader, section(options, "kerberos")):
+        raise kafka.unsupported_login(options["kerberos"], "Kerberos")
 
-    rule_topics = [rule.get("topic") for rule in sections(settings.get("topics"))]
-    raw_topics = listed(settings.get("topic")) + rule_topics
+    rule_topics = [rule.get("topic") for rule in sections(options.get("topics"))]
+    raw_topics = listed(options.get("topic")) + rule_topics
     if not raw_topics:
         raw_topics = [Text("", where(name))]  # `add_output` refuses an empty topic.
     output = kafka.KafkaOutput(
         place=name,
-        brokers=settings.get("hosts"),
+        brokers=options.get("hosts"),
         topics=[kafka.topic_with_wildcards(reader, raw, _EVENT_FIELD) for raw in raw_topics],
-        user=settings.get("username"),
-        password=settings.get("password"),
-        acks=settings.get("required_acks", "1"),
+        user=options.get("username"),
+        password=options.get("password"),
+        acks=options.get("required_acks", "1"),
     )
-    reader.settings.add_retry_pause(_backoff_s(reader, settings))
-
-    mechanism = section(settings, "sasl").get("mechanism")
-    if output.user or _needs_no_user(reader.value(mechanism, role="mechanism")):
-        output.mechanism = mechanism or "PLAIN"
-    tls = section(settings, "ssl")
-    if tls and _is_enabled(reader, tls):
-        output.tls = True
-        output.tls_files = tls_settings(tls, *_TLS_KEYS)
+    reader.settings.note_retry_pause(_backoff_s(reader, options))
+    _apply_kafka_security(reader, output, options)
     kafka.add_output(reader, output)
 
     default_version = "1.0.0" if _IMAGE_BEFORE_9.search(reader.image) else ""
-    version = reader.value(settings.get("version"), role="tuning", default=default_version)
-    kafka.warn_of_old_protocol(reader, Text(version, version.where or where(name)), "version")
+    version = reader.value(options.get("version"), role="tuning", default=default_version)
+    place = version.where or where(name)
+    kafka.warn_of_old_protocol(reader, Text(version, place), setting="version")
 
 
-def _needs_no_user(mechanism: str) -> bool:
-    return mechanism.upper().startswith(("OAUTH", "AWS"))
+def _apply_kafka_security(reader: Reader, output: kafka.KafkaOutput, options: Options) -> None:
+    mechanism = section(options, "sasl").get("mechanism")
+    if output.user:
+        output.mechanism = mechanism or "PLAIN"
+    elif reader.value(mechanism, role="mechanism").upper().startswith(("OAUTH", "AWS")):
+        output.mechanism = mechanism  # These mechanisms need no user.
+
+    ssl = section(options, "ssl")
+    if ssl and _is_enabled(reader, ssl):
+        output.tls = True
+        output.tls_files = tls_settings(ssl, *_TLS_KEYS)
 
 
 FILEBEAT = Format(
@@ -364,7 +383,7 @@ FILEBEAT = Format(
     variable_pattern=re.compile(r"\$\{(?P<name>[A-Za-z_]\w*)(?::\?[^}]*|:(?P<default>[^}]*))?\}"),
     config_options=("-c", "--c"),
     default_config=f"{_HOME}/filebeat.yml",
-    read=_read,
+    parse=_read,
     output_example="`output.kafka` or `output.elasticsearch`",
-    base_folder_options=("--path.config", "-path.config", "--path.home", "-path.home"),
+    base_folder_options=(*_CONFIG_FOLDER_OPTIONS, "--path.home", "-path.home"),
 )

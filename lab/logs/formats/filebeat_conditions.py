@@ -1,4 +1,4 @@
-"""Turns a condition of Filebeat into a test of a pod (see `pod_rules.py`).
+"""Turns a condition of Filebeat into a predicate on a pod, which is true, false or unknown.
 
 A condition is a tree of operators, such as `{not: {equals: {kubernetes.namespace: shop}}}`. Each
 comparison in it becomes a regular expression, and any other operator has an unknown result.
@@ -14,23 +14,23 @@ from lab.logs.formats.text import listed, section, sections, strings
 _ANY_VALUE = ""  # The empty pattern is found in every text.
 
 
-def condition_test(condition: Any) -> PodCondition:
-    """Return the test that a condition is true. With several operators, all must be true."""
-    tests = []
+def parse_condition(condition: Any) -> PodCondition:
+    """Convert a condition. If it has several operators, all must be true."""
+    parts = []
     for operator, operand in section(condition).items():
         if operator in ("and", "or"):
             combine = all_of if operator == "and" else any_of
-            tests.append(combine([condition_test(part) for part in sections(operand)]))
+            parts.append(combine(list(map(parse_condition, sections(operand)))))
         elif operator == "not":
-            tests.append(condition_test(operand).negated())
+            parts.append(parse_condition(operand).negated())
         elif operator == "has_fields":
-            tests += [field_matches(path, _ANY_VALUE) for path in strings(operand)]
+            parts += [field_matches(path, _ANY_VALUE) for path in strings(operand)]
         elif operator in ("equals", "contains", "regexp"):
             for path, value in _leaves(operand):
-                tests.append(field_matches(path, _as_pattern(operator, value)))
+                parts.append(field_matches(path, _as_pattern(operator, value)))
         else:
-            tests.append(undecidable())
-    return all_of(tests) if tests else undecidable()
+            parts.append(undecidable())
+    return all_of(parts) if parts else undecidable()
 
 
 def _as_pattern(operator: str, value: str) -> str:
@@ -41,10 +41,10 @@ def _as_pattern(operator: str, value: str) -> str:
 
 
 def _leaves(tree: Any, path: str = "") -> Iterator[tuple[str, str]]:
-    """Yield each value of a tree with its dotted path: (".kubernetes.namespace", "shop")."""
+    """Yield each value of a tree with its dotted path: ("kubernetes.namespace", "shop")."""
     if isinstance(tree, dict):
         for key, child in tree.items():
-            yield from _leaves(child, f"{path}.{key}")
+            yield from _leaves(child, f"{path}.{key}" if path else key)
     else:
         for value in listed(tree):
             yield path, str(value)

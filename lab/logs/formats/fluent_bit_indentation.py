@@ -16,34 +16,34 @@ def check_indentation(file: TextFile) -> None:
             in place of the space after its key.
     """
     expected = ""
-    first_line = 0
+    first_number = 0
     for number, raw_line in enumerate(file.text.split("\n"), 1):
-        # Indented comments and lines with only spaces count like settings.
         line = raw_line.removesuffix("\r")
         content = line.lstrip(" \t")
         indent = line.removesuffix(content)
-        if not indent:
+        if not indent:  # Indented comments and lines with only spaces count like settings.
             continue
 
-        _require_space_after_key(content, file.at(number))
+        _check_indented_line(content, file.at(number))
         if not expected:
             expected = indent
-            first_line = number
+            first_number = number
 
         # Twice the indentation is meant for the settings of a group, but is accepted anywhere.
+        # Its second half may be any mix of tabs and spaces.
         is_doubled = indent.startswith(expected) and len(indent) == 2 * len(expected)
         if indent != expected and not is_doubled:
             raise mistake(
                 file.at(number),
-                f"this line is indented with {_describe(indent)}, and line {first_line} with "
+                f"this line is indented with {_describe(indent)}, and line {first_number} with "
                 f"{_describe(expected)}, so Fluent Bit does not start",
                 "indent all lines of the file alike, including comments and blank lines; "
                 "in a chart's values, use the same indentation as its defaults",
             )
 
 
-def _require_space_after_key(content: str, place: str) -> None:
-    """Refuse an indented line in which Fluent Bit finds no space between a key and a value."""
+def _check_indented_line(content: str, place: str) -> None:
+    """Refuse an indented [SECTION], and a key that only tabs separate from its value."""
     if " " in content or content.startswith("#"):
         return
 

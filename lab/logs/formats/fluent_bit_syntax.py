@@ -6,13 +6,14 @@ Both of these become one section of the kind `input`, at the path ("pipeline", "
         Name tail        inputs:
                            - name: tail
 
-The sections of an included file take the place of the include.
+The sections of an included file take the place of the include. Variables that the config defines
+with `env` or `@SET` are stored in the reader, which expands them later.
 """
 
 import posixpath
 import re
 from collections.abc import Iterator
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from lab.logs.formats.fluent_bit_indentation import check_indentation
 from lab.logs.formats.text import Text, TextFile, listed, mistake, section, split_first_word
@@ -33,7 +34,7 @@ class ParsedSection(NamedTuple):
     setting: Setting
 
 
-def load_sections(syntax: Syntax, name: Any, folder: str) -> Iterator[ParsedSection]:
+def load_sections(syntax: Syntax, name: str, folder: str) -> Iterator[ParsedSection]:
     """Yield the sections of the files that a path or glob pattern names, relative to `folder`."""
     for file in syntax.reader.open(name, folder):
         if file.path.endswith(YAML_SUFFIXES):
@@ -43,7 +44,7 @@ def load_sections(syntax: Syntax, name: Any, folder: str) -> Iterator[ParsedSect
 
 
 def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[ParsedSection]:
-    tree = Setting(syntax, file.path).load(yaml_config(file), file.path)
+    tree = Setting(syntax, file.path).merge(yaml_config(file), file.path)
     syntax.reader.own_variables.update(section(tree["env"].value))
     for include in tree["includes"]:
         yield from load_sections(syntax, include.value, posixpath.dirname(file.path))
@@ -66,9 +67,7 @@ def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[ParsedSe
             name, _, content = value.partition("=")
             syntax.reader.own_variables[name.strip()] = Text(content.strip(), line.where)
         elif header := re.fullmatch(r"\s*\[(?P<kind>\w+)\](\s*#.*)?", line):
-            kind = header["kind"].lower()
-            path = _path_in_yaml(kind, file, parsed)
-            parsed.append(ParsedSection(kind, Setting(syntax, file.path).load({}, file.path, path)))
+            parsed.append(_new_section(syntax, header["kind"].lower(), file, parsed))
         elif not parsed or not line[0].isspace():
             cause = "this line is neither a [SECTION] nor a setting that is indented below one"
             raise mistake(line, cause, "indent it, or correct it")
@@ -82,15 +81,19 @@ def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[ParsedSe
     return parsed
 
 
-def _path_in_yaml(kind: str, file: TextFile, earlier_sections: list[ParsedSection]) -> KeyPath:
-    """Return the path that a classic file's next section of this kind would have in YAML."""
-    if kind not in PLUGIN_KINDS:
-        return (kind,)
-    kinds = [earlier.kind for earlier in earlier_sections if earlier.setting.file == file.path]
-    return ("pipeline", f"{kind}s", kinds.count(kind))
+def _new_section(
+    syntax: Syntax, kind: str, file: TextFile, earlier: list[ParsedSection]
+) -> ParsedSection:
+    """Return an empty section. Edits address it by the path that it would have in a YAML file."""
+    path: KeyPath = (kind,)
+    if kind in PLUGIN_KINDS:
+        kinds_in_file = [other.kind for other in earlier if other.setting.file == file.path]
+        path = ("pipeline", f"{kind}s", kinds_in_file.count(kind))
+    return ParsedSection(kind, Setting(syntax, file.path).merge({}, file.path, path))
 
 
 def _add_setting(parent: Setting, key: str, text: Text) -> None:
-    setting = parent.below(Text(key, text.where))
+    """Add a value to the list of a repeatable key, or replace the value of any other key."""
+    setting = parent.ensure_child(Text(key, text.where))
     value = [*listed(setting.value), text] if key.lower() in _REPEATABLE_KEYS else text
-    setting.load(value, parent.file, (*parent.path, key))
+    setting.merge(value, parent.file, (*parent.path, key))

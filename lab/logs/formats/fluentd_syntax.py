@@ -15,8 +15,7 @@ from lab.logs.formats.text import NESTING_MAX, Text, TextFile, mistake, split_fi
 
 _IMAGE_INPUTS = "/fluentd/etc/kubernetes.conf"
 """This file of the official DaemonSet image reads the pods' logs, and many configs include it."""
-_TAG = re.compile(r"\s*<(/?)(\w+)([^>]*)>\s*(?:#.*)?")
-"""This splits `<match kube.**>` or `</match>` into the slash, the name and the argument."""
+_TAG = re.compile(r"\s*<(?P<slash>/?)(?P<name>\w+)(?P<argument>[^>]*)>\s*(?:#.*)?")
 _QUOTED = re.compile(
     r"\"(?P<double>(?:#\{[^{}]*\}|\\.|[^\"\\])*+)\""  # Ruby code may have quotes: "#{ENV["A"]}"
     r"|'(?P<single>(?:\\.|[^'\\])*+)'"
@@ -29,16 +28,15 @@ class Directive:
 
     name: Text
     argument: str = ""
-    settings: dict[str, Any] = field(default_factory=dict)
+    options: dict[str, Any] = field(default_factory=dict)
     children: list["Directive"] = field(default_factory=list)
 
     @property
     def plugin(self) -> Text | None:
         """Return the unexpanded `@type`, which older configs write as `type`."""
-        return self.settings.get("@type") or self.settings.get("type")
+        return self.options.get("@type") or self.options.get("type")
 
     def descendants(self) -> Iterator["Directive"]:
-        """Yield all directives within this one, in the order of the config."""
         for child in self.children:
             yield child
             yield from child.descendants()
@@ -61,7 +59,7 @@ def parse_config(reader: Reader, path: str) -> Directive:
 
 def _parse_file(reader: Reader, file: TextFile, parent: Directive) -> None:
     stack = [parent]
-    lines = file.lines()
+    lines = file.lines()  # `_parse_value` takes the further lines of a long value from here.
     for line in lines:
         if tag := _TAG.fullmatch(line):
             _open_or_close_directive(stack, tag, line)
@@ -72,7 +70,7 @@ def _parse_file(reader: Reader, file: TextFile, parent: Directive) -> None:
         if key == "@include":
             _include(reader, value, posixpath.dirname(file.path), stack[-1])
         else:
-            stack[-1].settings[key] = value
+            stack[-1].options[key] = value
 
     if len(stack) > 1:
         name = stack[-1].name
@@ -80,14 +78,14 @@ def _parse_file(reader: Reader, file: TextFile, parent: Directive) -> None:
 
 
 def _open_or_close_directive(stack: list[Directive], tag: re.Match[str], line: Text) -> None:
-    is_closing, name, argument = tag.groups()
-    if not is_closing and len(stack) < NESTING_MAX:
-        directive = Directive(Text(name, line.where), argument.strip())
+    name = tag["name"]
+    if not tag["slash"] and len(stack) < NESTING_MAX:
+        directive = Directive(Text(name, line.where), tag["argument"].strip())
         stack[-1].children.append(directive)
         stack.append(directive)
-    elif is_closing and len(stack) > 1 and stack[-1].name == name:
+    elif tag["slash"] and len(stack) > 1 and stack[-1].name == name:
         stack.pop()
-    else:
+    else:  # Nesting beyond the limit also means that closing tags are missing.
         cause = f"the tag {name} does not match the directive that is open"
         raise mistake(line, cause, "close the directives in order")
 
@@ -97,10 +95,14 @@ def _include(reader: Reader, name: Text, folder: str, parent: Directive) -> None
     for file in files:
         _parse_file(reader, file, parent)
 
-    # The lab cannot read the image's own file, but knows what it says.
     if not files and reader.path(name, folder) == _IMAGE_INPUTS:
-        reader.record_file_input([Text("/var/log/containers/*.log", name.where)], discovery_s=60.0)
-        reader.record_state(file="/var/log/fluentd-containers.log.pos")
+        _record_image_inputs(reader, name.where)
+
+
+def _record_image_inputs(reader: Reader, place: str) -> None:
+    """Record what the image's own file says, since the lab cannot read it."""
+    reader.record_file_input([Text("/var/log/containers/*.log", place)], discovery_s=60.0)
+    reader.record_state(file="/var/log/fluentd-containers.log.pos")
 
 
 def _parse_value(start: Text, next_lines: Iterator[Text]) -> Text:

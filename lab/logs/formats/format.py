@@ -16,35 +16,37 @@ from lab.logs.formats.tree import Setting
 class Format:
     """Describes one program and its config format."""
 
-    name: str  # This is the key in `FORMATS`, such as "fluent-bit".
-    title: str  # Sentences use this name, such as "Fluent Bit".
-    program_pattern: re.Pattern[str]  # This matches the name of the program's image or command.
-    config_pattern: re.Pattern[str]  # This matches text that only this program's configs have.
+    name: str  # The key in `FORMATS`, such as "fluent-bit"
+    title: str  # The name in sentences, such as "Fluent Bit"
+    output_example: str  # What an error suggests if the config has no output that can be tested
+
+    # Patterns for the name of the program's image or command, for text that only its configs
+    # have, and for a variable such as ${HOST:-localhost}
+    program_pattern: re.Pattern[str]
+    config_pattern: re.Pattern[str]
     variable_pattern: re.Pattern[str]
-    """This matches a variable such as ${HOST:-localhost}, with the groups `name` and `default`."""
-    read: Callable[[Reader, Sequence[str]], Setting | None]
-    """This parses the files at the given paths into the reader's settings. It returns their merged
-    tree, or None if the lab cannot edit this format."""
-    output_example: str  # An error suggests this if the config has no output that can be tested.
+
+    # The parser, which `read_config` calls
+    parse: Callable[[Reader, Sequence[str]], Setting | None]
 
     # How the program finds its config
-    default_config: str
-    config_options: tuple[str, ...]  # These options name a file, as --config does.
-    folder_options: tuple[str, ...] = ()  # These name a folder of files, as --config-dir does.
-    config_variables: tuple[str, ...] = ()  # These environment variables name files.
-    folder_variable: str = ""  # This one names folders.
-    base_folder_options: tuple[
-        str, ...
-    ] = ()  # A relative config path starts in the first that is given.
-    working_folder_options: tuple[str, ...] = ()  # Included files are looked for there first.
+    default_config: str  # The path that it reads if nothing else names one
+    config_options: tuple[str, ...]  # Options that name a file, such as --config
+    folder_options: tuple[str, ...] = ()  # Options that name a folder, such as --config-dir
+    config_variables: tuple[str, ...] = ()  # Variables that name files, such as VECTOR_CONFIG
+    folder_variable: str = ""  # A variable that names folders, such as VECTOR_CONFIG_DIR
+    base_folder_options: tuple[str, ...] = ()  # Where a relative path starts, such as --path.config
+    working_folder_options: tuple[str, ...] = ()  # Where includes are tried first: --workdir
 
-    # The program's official image
-    image: str = ""  # This runs a config without manifests, unless the lab has a built-in shipper.
-    arguments: tuple[str, ...] = ()
-    image_files: tuple[str, ...] = ()  # A config may refer to these, because the image has them.
+    # The official image, in which the lab runs a config that comes without manifests
+    image: str = ""
+    arguments: tuple[str, ...] = ()  # The arguments that make the image read that config
+    image_files: tuple[str, ...] = ()  # Patterns of the image's own files, which a config may name
 
     def read_config(self, paths: Sequence[str], reader: Reader) -> Setting | None:
         """Read a config into the reader's settings, and return its tree if the lab can edit it."""
-        tree = self.read(reader, paths)
-        reader.look_up_other_variables()
+        tree = self.parse(reader, paths)
+
+        # The parser skips most settings, but the program needs the variables in those too.
+        reader.expand_opened_files()
         return tree

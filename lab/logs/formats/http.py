@@ -2,25 +2,26 @@
 
 A parser calls `add_http_output` for each output that is neither local nor Kafka. If the lab cannot
 serve such an output, the reason is recorded and not raised, because the config may have another
-output that can be tested.
+output that can be tested. A *role*, such as "password", tells the reader what kind of value to
+invent for a variable that is unset.
 """
 
 import base64
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from lab.core.errors import Refused
 from lab.logs.deployment import HttpAddress, Output, OutputKind
-from lab.logs.formats.reader import Reader
+from lab.logs.formats.reader import Options, RawValue, Reader
 from lab.logs.formats.roles import Role
 from lab.logs.formats.settings import OtherOutput
 from lab.logs.formats.text import Text, list_entries, listed, mistake, sections, strings, where
 from lab.logs.formats.tls import TlsSettings, tls_files
-from lab.logs.formats.urls import Url, parse_url
+from lab.logs.formats.urls import Url, kind_of_path, parse_url
 
-Header = tuple[str, Any]  # These are the name and the value.
+Header = tuple[str, RawValue]
 
 SERVED = (
     "Kafka, the bulk API of Elasticsearch and OpenSearch, OTLP, Loki's push API, Splunk HEC, "
@@ -30,9 +31,13 @@ _LOGIN_HEADER = re.compile(
     r"(?i)(?!proxy-)[\w-]*(?:authorization|auth|key|token|secret|password|honeycomb-team)"
 )
 """This matches the names of headers with a secret, such as Authorization or X-Api-Key."""
-_COMPUTED = re.compile(r"^\*$|[ :]\*$|^\*:|[#%$]\{|\{\{")
-"""This matches a login that is complete only at run time. It has a template or code, such as
-"{{ token }}" or "#{token}", or the `*` that stands for an unknown value, as in "Bearer *"."""
+_COMPUTED = re.compile(
+    r"^\*$|[ :]\*$|^\*:"  # the `*` for an unknown token, password or user, as in "Bearer *"
+    r"|[#%$]\{|\{\{"  # code or a template, such as "#{token}" or "{{ token }}"
+)
+"""This matches a login that is complete only at run time."""
+_LOGIN_OR_SCHEME = re.compile(r"(?s)^.*@|^\s*[\w+.-]+://")  # "https://me:secret@" or "https://"
+_SHOWN_HOST_CHARACTERS_MAX = 100
 _PLACEHOLDER_LENGTH_MAX = 3
 """A password up to this length is a placeholder, and hiding it would garble all output."""
 _ADDRESS_KEYS = (
@@ -48,30 +53,48 @@ _ADDRESS_KEYS = (
     "server",
     "hec_host",
 )
+"""The programs give these names to the setting with an output's address."""
+
+
+class Token(NamedTuple):
+    """Holds the parts of a header such as `Authorization: Bearer abc`."""
+
+    scheme: str
+    value: RawValue
 
 
 @dataclass(slots=True, repr=False)
 class HttpOutput:
-    """Holds the settings of one output. Those of the type `Any` are still unexpanded."""
+    """Holds the settings of one output."""
 
     kind: OutputKind | None  # With None, the path of the URL tells the protocol.
-    urls: Any  # Each entry is a URL or HOST[:PORT].
+    urls: RawValue  # Each entry is a URL or HOST[:PORT].
     url_role: Role = "url"  # A variable that is a whole entry of `urls` has this role.
     port: int | None = None  # A URL without a port gets this one, or else that of its scheme.
 
-    tls: bool = False  # This applies to a URL without a scheme. For gRPC it also overrides http://.
-    tls_files: TlsSettings = field(default_factory=dict)
-    tls_texts: TlsSettings = field(default_factory=dict)
-    server_name: Any = None
+    tls: bool = False
+    tls_files: TlsSettings = field(default_factory=dict)  # Paths, such as {"ca": "/ca.pem"}
+    tls_texts: TlsSettings = field(default_factory=dict)  # The same, but as PEM text
+    server_name: RawValue = None
 
-    user: Any = None
-    password: Any = None
+    user: RawValue = None
+    password: RawValue = None
     headers: list[Header] = field(default_factory=list)
-    token: tuple[str, Any] = ("", None)  # ("Bearer", "x") is the header `Authorization: Bearer x`.
+    token: Token | None = None
 
     route: str = ""  # Outputs that get the same lines have the same route. It is "" if unknown.
     flush_s: float = 0.0
     retry_pause_s: float = 0.0
+
+    def uses_tls(self, url: Url) -> bool:
+        if url.tls is None:  # The address has no scheme.
+            return self.tls
+        if self.kind == "otlp-grpc":  # For gRPC, the setting also overrides http://.
+            return url.tls or self.tls
+        return url.tls
+
+
+_Builder = Callable[[], HttpOutput | None]
 
 
 class _Login(NamedTuple):
@@ -82,21 +105,19 @@ class _Login(NamedTuple):
     is_known: bool
 
 
-def add_http_output(
-    reader: Reader, name: Text, settings: Mapping[str, Any], read: Callable[[], HttpOutput | None]
-) -> bool:
+def add_http_output(reader: Reader, name: Text, options: Options, build: _Builder) -> bool:
     """Add an output other than Kafka to the reader's settings. Return whether the lab serves it.
 
     Args:
         reader: collects the result.
         name: the output's type or name in the config.
-        settings: the output's settings, from which a message takes the host.
-        read: returns None if the lab has no server for this type, and raises `Refused` for a
+        options: the output's settings, from which a message takes the host.
+        build: returns None if the lab has no server for this type, and raises `Refused` for a
             setting that the lab cannot serve.
     """
-    host = _first_host(settings)
+    host = _first_host(options)
     try:
-        _add_served_output(reader, name, _read_or_refuse(reader, name, host, read))
+        _add_served_output(reader, name, _build_or_refuse(reader, name, host, build))
     except Refused as error:
         # Variables in the title stay unexpanded, because their values may be secrets.
         title = Text(f"{name} to {host}" if host else name, where(name))
@@ -105,62 +126,74 @@ def add_http_output(
     return True
 
 
-def _read_or_refuse(
-    reader: Reader, name: Text, host: str, read: Callable[[], HttpOutput | None]
-) -> HttpOutput:
+def _build_or_refuse(reader: Reader, name: Text, host: str, build: _Builder) -> HttpOutput:
     if reader.surroundings.kafka_only:
         advice = "test it with `lab shipper test`, which has other destinations"
         raise mistake(name, "an experiment has no destination but Kafka", advice)
+    # This check precedes the protocol's, because an aggregator is the more helpful reason.
     _refuse_aggregator(reader, name, host.partition(":")[0])
 
-    output = read()
+    output = build()
     if output is None:
         advice = f"test an output to one of these: {SERVED}"
         raise mistake(name, "the lab has no server for its protocol", advice)
     return output
 
 
-def _first_host(settings: Mapping[str, Any]) -> str:
+def _first_host(options: Options) -> str:
     """Return "es:9200" for {"url": "https://me:secret@es:9200/logs"}, or "" without an address."""
     for key in _ADDRESS_KEYS:
-        for address in strings(settings.get(key)):
+        for address in strings(options.get(key)):
             # The login and the path are cut off, because they may contain a token.
-            rest = re.sub(r"(?s)^.*@|^\s*[\w+.-]+://", "", address.strip("\"' "), count=1)
+            rest = _LOGIN_OR_SCHEME.sub("", address.strip("\"' "), count=1)
             if host := re.split(r"[/?,]", rest)[0].strip():
-                return host[:100]
+                return host[:_SHOWN_HOST_CHARACTERS_MAX]
     return ""
 
 
 def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
+    urls = _read_urls(reader, place, output)
+    has_tls = any(map(output.uses_tls, urls))
+    files = tls_files(reader, output.tls_files, output.tls_texts) if has_tls else []
+    has_certificate = any(file.role == "certificate" for file in files)
+
+    addresses = [
+        _read_address(reader, output, url, has_certificate=has_certificate) for url in urls
+    ]
+    kind = output.kind or kind_of_path(urls[0].path) or "json"
+    served = Output(
+        topics=(), route=output.route, kind=kind, addresses=tuple(dict.fromkeys(addresses))
+    )
+
+    settings = reader.settings
+    settings.http_outputs.append(served)
+    if has_tls:
+        settings.add_tls_client(files)
+    settings.server_names += reader.values(output.server_name)
+    settings.note_flush_delay(output.flush_s)
+    settings.note_retry_pause(output.retry_pause_s)
+
+
+def _read_urls(reader: Reader, place: Text, output: HttpOutput) -> list[Url]:
     urls: list[Url] = []
     for raw in listed(output.urls):
         urls += map(parse_url, _split_addresses(reader.value(raw, role=output.url_role)))
     if not urls:
         raise mistake(place, "it names no server", "add the server's address")
+
+    # The earlier check saw only the first host, with its variables unexpanded.
     for url in urls:
         _refuse_aggregator(reader, place, url.host)
+    return urls
 
-    has_tls = any(_uses_tls(output, url) for url in urls)
-    files = tls_files(reader, output.tls_files, output.tls_texts) if has_tls else []
-    roles = {file.role for file in files}
 
-    addresses = []
-    for url in urls:
-        tls = _uses_tls(output, url)
-        scheme_port = 443 if tls else 80
-        port = url.port or output.port or scheme_port
-        login = _read_login(reader, output, url)
-        has_client_certificate = tls and "certificate" in roles
-        addresses.append(HttpAddress(url.host, port, tls, has_client_certificate, login))
-
-    kind = output.kind or urls[0].kind_by_path or "json"
-    settings = reader.settings
-    settings.http_outputs.append(Output((), output.route, kind, tuple(dict.fromkeys(addresses))))
-    settings.tls_files += files
-    settings.public_ca |= has_tls and "ca" not in roles
-    settings.server_names += reader.values(output.server_name)
-    reader.settings.add_flush_delay(output.flush_s)
-    reader.settings.add_retry_pause(output.retry_pause_s)
+def _read_address(
+    reader: Reader, output: HttpOutput, url: Url, *, has_certificate: bool
+) -> HttpAddress:
+    tls = output.uses_tls(url)
+    port = url.port or output.port or (443 if tls else 80)
+    login = _read_login(reader, output, url)
+    return HttpAddress(url.host, port, tls, client_certificate=tls and has_certificate, login=login)
 
 
 def _split_addresses(text: Text) -> list[Text]:
@@ -168,12 +201,6 @@ def _split_addresses(text: Text) -> list[Text]:
     # A query such as `?fields=a,b` has commas too. With a query, only a scheme starts a new URL.
     separator = r"[,\s]+(?=[\"']?https?://)" if "?" in text else r",|\s+(?=https?://)"
     return list_entries(re.split(separator, text), text.where)
-
-
-def _uses_tls(output: HttpOutput, url: Url) -> bool:
-    if url.tls is None or output.kind == "otlp-grpc":
-        return url.tls or output.tls
-    return url.tls
 
 
 def _refuse_aggregator(reader: Reader, place: Text, host: str) -> None:
@@ -193,15 +220,15 @@ def _read_login(reader: Reader, output: HttpOutput, url: Url) -> Header | None:
     or has several different ones, among which the program decides.
     """
     logins = _token_logins(reader, output) + _basic_logins(reader, output, url)
-    if not all(login.is_known for login in logins):
+    if not logins or not all(login.is_known for login in logins):
         return None
 
     authorizations = [login for login in logins if login.header.lower() == "authorization"]
-    candidates = authorizations or logins[:1]
-    if len({login.value for login in candidates}) != 1:
+    if len({login.value for login in authorizations}) > 1:
         return None
 
-    login = candidates[-1]
+    # Authorization wins over other headers, such as X-Api-Key.
+    login = authorizations[-1] if authorizations else logins[0]
     reader.settings.secrets.add(login.value)
     return login.header, login.value
 
@@ -213,9 +240,8 @@ def _token_logins(reader: Reader, output: HttpOutput) -> list[_Login]:
         if _LOGIN_HEADER.fullmatch(name) and (value := reader.value(raw, role="password").strip()):
             headers.append((str(name), value))
 
-    scheme, raw_token = output.token
-    if token := reader.value(raw_token, role="password").strip():
-        headers.append(("Authorization", f"{scheme} {token}".strip()))
+    if output.token and (token := reader.value(output.token.value, role="password").strip()):
+        headers.append(("Authorization", f"{output.token.scheme} {token}"))
 
     for _, value in headers:
         record_secrets(reader, value.rpartition(" ")[2])  # This leaves out a scheme such as Bearer.
@@ -247,21 +273,21 @@ def unsupported_login(place: Text, title: str) -> Refused:
     )
 
 
-def refuse_proxy(reader: Reader, proxy: Any) -> None:
+def refuse_proxy(reader: Reader, proxy: RawValue) -> None:
     """Refuse an output whose setting for a proxy is not empty."""
     if reader.value(proxy):
         cause = "it connects through a proxy, which the lab does not run"
         raise mistake(proxy, cause, "for the test, leave the proxy out")
 
 
-def header_pairs(raw: Any) -> list[Header]:
+def header_pairs(raw: RawValue) -> list[Header]:
     """Return the headers of a mapping, or of a list of entries with `name` and `value`."""
     if isinstance(raw, dict):
         return list(raw.items())
     return [(str(entry.get("name")), entry.get("value")) for entry in sections(raw)]
 
 
-def header_lines(lines: Any) -> list[Header]:
+def header_lines(lines: RawValue) -> list[Header]:
     """Return the headers that are written as `NAME: VALUE` or `NAME VALUE`."""
     headers = []
     for line in listed(lines):

@@ -2,18 +2,19 @@
 
 A parser copies an output's settings into a `KafkaOutput`, and passes that to `add_output`. The
 lab's Kafka offers TLS, and SASL with a password. Other kinds of login are refused.
+A `role=` tells the reader what kind of value to invent for a variable that is unset.
 """
 
 import math
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any, get_args
+from typing import get_args
 
 from lab.core.errors import Refused
 from lab.logs.deployment import BrokerAddress, Login, Output, SecurityProtocol
-from lab.logs.formats.reader import Reader
-from lab.logs.formats.settings import TlsRole
+from lab.logs.formats.reader import Options, RawValue, Reader
+from lab.logs.formats.settings import Settings, TlsRole
 from lab.logs.formats.text import Text, mistake, where
 from lab.logs.formats.tls import TlsSettings, tls_files
 
@@ -39,59 +40,55 @@ _ADDRESS = re.compile(
 
 @dataclass(slots=True, repr=False)
 class KafkaOutput:
-    """Holds the settings of one Kafka output. Those of the type `Any` are still unexpanded."""
+    """Holds the settings of one Kafka output."""
 
-    place: Any  # This value of the config knows the output's file and line.
-    brokers: Any
+    place: RawValue  # Messages point here, unless a setting knows its own line.
+    brokers: RawValue
     topics: Sequence[str] = ()  # An output without topics sends no logs; only its brokers matter.
     route: str = ""  # Outputs that get the same lines have the same route. It is "" if unknown.
-    line_age_s_max: float = 0.0  # The output drops a line of this age, or never if it is 0.
+    line_age_s_max: float = math.inf  # The output drops a line of this age.
 
     tls: bool = False
-    tls_files: TlsSettings = field(default_factory=dict)
-    tls_texts: TlsSettings = field(default_factory=dict)
+    tls_files: TlsSettings = field(default_factory=dict)  # Paths, such as {"ca": "/ca.pem"}
+    tls_texts: TlsSettings = field(default_factory=dict)  # The same, but as PEM text
 
-    mechanism: Any = None  # This is None without SASL.
-    user: Any = None
-    password: Any = None
+    mechanism: RawValue = None  # This is None without SASL.
+    user: RawValue = None
+    password: RawValue = None
 
-    acks: Any = None  # This is None if the client's default applies, and that is all replicas.
+    acks: RawValue = None  # Without this setting, the client waits for all replicas.
     acks_key: str = "required_acks"  # The program has this name for the setting.
+
+    def place_of(self, value: RawValue) -> RawValue:
+        return value if where(value) else self.place
 
 
 def add_output(reader: Reader, output: KafkaOutput) -> None:
     """Check an output, and add its brokers, topics and certificates to the reader's settings."""
-    settings = reader.settings
     login = None if output.mechanism is None else _read_login(reader, output)
     files = tls_files(reader, output.tls_files, output.tls_texts) if output.tls else []
-    roles = {file.role for file in files}
 
     addresses = reader.values(output.brokers, role="brokers")
     if not addresses:
         advice = "add the brokers' addresses, as HOST:PORT"
         raise mistake(output.place, "the Kafka output names no broker", advice)
 
-    protocol = _PROTOCOLS[login is not None, output.tls]
-    has_client_certificate = "certificate" in roles
-    for address in addresses:
-        host, port = _parse_address(address)
-        settings.brokers.append(BrokerAddress(host, port, protocol, login, has_client_certificate))
+    uses_sasl = login is not None
+    protocol = _PROTOCOLS[uses_sasl, output.tls]
+    has_certificate = any(file.role == "certificate" for file in files)
+    for host, port in map(_parse_address, addresses):
+        reader.settings.brokers.append(BrokerAddress(host, port, protocol, login, has_certificate))
 
     if output.topics:
-        _check_topics(output)
-        topics = tuple(map(str, output.topics))
-        settings.topics += topics
-        settings.kafka_outputs.append(Output(topics, output.route))
-        settings.line_age_s_max = min(settings.line_age_s_max, output.line_age_s_max or math.inf)
-        _warn_of_few_acks(reader, output)
-
-    settings.tls_files += files
-    settings.public_ca |= output.tls and "ca" not in roles
+        _add_topics(reader.settings, output)
+        _note_few_acks(reader, output)
+    if output.tls:
+        reader.settings.add_tls_client(files)
 
 
 def _read_login(reader: Reader, output: KafkaOutput) -> Login:
     mechanism = reader.value(output.mechanism, role="mechanism").upper()
-    place = output.mechanism if where(output.mechanism) else output.place
+    place = output.place_of(output.mechanism)
     for prefix, title in _UNSUPPORTED_LOGINS_BY_PREFIX.items():
         if mechanism.startswith(prefix):
             raise unsupported_login(place, title)
@@ -116,20 +113,25 @@ def _parse_address(address: Text) -> tuple[str, int]:
     raise mistake(address, cause, "correct the list of brokers")
 
 
-def _check_topics(output: KafkaOutput) -> None:
+def _add_topics(settings: Settings, output: KafkaOutput) -> None:
     for topic in output.topics:
         if not re.fullmatch(r"[A-Za-z0-9._*-]{1,249}", topic):
             cause = (
                 "a topic's name is empty, or has characters other than letters, digits, dots, "
                 "hyphens and underscores"
             )
-            raise mistake(topic if where(topic) else output.place, cause, "correct the topic")
+            raise mistake(output.place_of(topic), cause, "correct the topic")
+
+    topics = tuple(map(str, output.topics))
+    settings.topics += topics
+    settings.kafka_outputs.append(Output(topics, output.route))
+    settings.line_age_s_max = min(settings.line_age_s_max, output.line_age_s_max)
 
 
-def _warn_of_few_acks(reader: Reader, output: KafkaOutput) -> None:
+def _note_few_acks(reader: Reader, output: KafkaOutput) -> None:
     acks = reader.value(output.acks, role="tuning")
     if acks in _UNSAFE_ACKS:
-        place = acks.where or where(output.place)
+        place = where(output.place_of(acks))
         reader.settings.untested.append(
             f"The Kafka output ({place}) has acks={acks}: it waits for {_UNSAFE_ACKS[acks]}, so a "
             "broker's failure can lose lines that it counts as sent. The lab has one broker and "
@@ -137,40 +139,45 @@ def _warn_of_few_acks(reader: Reader, output: KafkaOutput) -> None:
         )
 
 
-def apply_librdkafka_options(
-    reader: Reader, output: KafkaOutput, options: Mapping[str, Any]
-) -> None:
-    """Update an output with options of the client library librdkafka, such as {"acks": "1"}."""
+def apply_librdkafka_options(reader: Reader, output: KafkaOutput, options: Options) -> None:
+    """Apply options of librdkafka, such as {"acks": "1"}, to an output and to the timing."""
     if not output.brokers:
         output.brokers = options.get("bootstrap.servers") or options.get("metadata.broker.list")
+
+    # The protocol can turn SASL off again, and decides whether the TLS options matter.
     _apply_sasl_options(output, options)
     _apply_security_protocol(reader, output, options.get("security.protocol"))
     _apply_tls_options(output, options)
+    _apply_delivery_options(reader, output, options)
 
+
+def _apply_delivery_options(reader: Reader, output: KafkaOutput, options: Options) -> None:
     linger_ms = options.get("linger.ms") or options.get("queue.buffering.max.ms")
-    reader.settings.add_flush_delay(reader.seconds(linger_ms, default=0.0, unit_s=0.001))
+    reader.settings.note_flush_delay(reader.seconds(linger_ms, default=0.0, unit_s=0.001))
     for key in ("reconnect.backoff.max.ms", "retry.backoff.max.ms"):
-        reader.settings.add_retry_pause(reader.seconds(options.get(key), default=0.0, unit_s=0.001))
+        reader.settings.note_retry_pause(
+            reader.seconds(options.get(key), default=0.0, unit_s=0.001)
+        )
 
     output.line_age_s_max = LIBRDKAFKA_TIMEOUT_S
     for key, value in options.items():
         name = key.removeprefix("topic.")
         if name in ("message.timeout.ms", "delivery.timeout.ms"):
-            output.line_age_s_max = reader.seconds(value, LIBRDKAFKA_TIMEOUT_S, unit_s=0.001)
+            timeout_s = reader.seconds(value, LIBRDKAFKA_TIMEOUT_S, unit_s=0.001)
+            output.line_age_s_max = timeout_s or math.inf  # Zero means no limit.
         elif name in ("acks", "request.required.acks"):
             output.acks = value
             output.acks_key = str(key)
 
 
-def _apply_sasl_options(output: KafkaOutput, options: Mapping[str, Any]) -> None:
+def _apply_sasl_options(output: KafkaOutput, options: Options) -> None:
     output.user = options.get("sasl.username", output.user)
     output.password = options.get("sasl.password", output.password)
     mechanism = options.get("sasl.mechanism") or options.get("sasl.mechanisms")
     output.mechanism = mechanism or output.mechanism
 
 
-def _apply_security_protocol(reader: Reader, output: KafkaOutput, raw: Any) -> None:
-    """Turn TLS and SASL on or off, as a protocol such as SASL_SSL demands."""
+def _apply_security_protocol(reader: Reader, output: KafkaOutput, raw: RawValue) -> None:
     if raw is None:
         return
     protocol = reader.value(raw, role="protocol").upper()
@@ -185,7 +192,7 @@ def _apply_security_protocol(reader: Reader, output: KafkaOutput, raw: Any) -> N
         output.mechanism = Text("GSSAPI", where(raw))
 
 
-def _apply_tls_options(output: KafkaOutput, options: Mapping[str, Any]) -> None:
+def _apply_tls_options(output: KafkaOutput, options: Options) -> None:
     keystore = options.get("ssl.keystore.location")
     if output.tls and keystore:
         advice = (
@@ -199,7 +206,7 @@ def _apply_tls_options(output: KafkaOutput, options: Mapping[str, Any]) -> None:
         output.tls_texts[role] = options.get(f"ssl.{role}.pem")
 
 
-def unsupported_login(place: Any, title: str) -> Refused:
+def unsupported_login(place: RawValue, title: str) -> Refused:
     """Return the error for a kind of login that the lab's Kafka cannot offer."""
     return mistake(
         place,
@@ -209,7 +216,7 @@ def unsupported_login(place: Any, title: str) -> Refused:
     )
 
 
-def topic_with_wildcards(reader: Reader, raw: Any, computed_part: str) -> Text:
+def topic_with_wildcards(reader: Reader, raw: RawValue, computed_part: str) -> Text:
     """Return a topic with `*` for each match of `computed_part`: "logs-{{ app }}" is "logs-*"."""
     return Text(re.sub(computed_part, "*", reader.value(raw, role="topic")), where(raw))
 

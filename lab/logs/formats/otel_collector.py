@@ -5,20 +5,22 @@ its type with an optional suffix, as in `kafka/logs`. It runs only if a pipeline
 lab reads the components of the pipelines for logs. Exporters in the same pipelines get the same
 lines, so an exporter's *route* is the positions of its logs pipelines, such as "0,2". The default
 values in this module are those of the Collector.
+A `role=` tells the reader what kind of value to invent for a variable that is unset.
 """
 
+import math
 import re
 from collections.abc import Iterator, Sequence
-from functools import partial
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from lab.logs.deployment import OutputKind
 from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
 from lab.logs.formats.otel_removed import removed_component_warnings
-from lab.logs.formats.pod_expressions import expression_test
+from lab.logs.formats.pod_expressions import parse_expression
 from lab.logs.formats.pod_rules import PodCondition, any_of
-from lab.logs.formats.reader import Reader
+from lab.logs.formats.reader import Options, RawValue, Reader
+from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text, TextFile, listed, mistake, section, sections, strings, where
 from lab.logs.formats.tls import tls_settings
 from lab.logs.formats.tree import Setting, Syntax
@@ -49,23 +51,30 @@ _TLS_TEXT_KEYS = ("ca_pem", "cert_pem", "key_pem")
 _DOUBLINGS_MAX = 32  # This keeps a huge limit on retries from overflowing the pause.
 _INCLUDE = re.compile(r"\$\{file:([^}]+\.(?:ya?ml|json))\}")  # An example is ${file:sinks.yaml}.
 
-_Pipelines = Sequence[dict[str, Any]]
+_Pipelines = Sequence[Options]
 
 
 class _Component(NamedTuple):
-    """Holds a component's type (`kafka`), its full name (`kafka/logs`) and its settings."""
+    """Holds a component's type (`kafka`), its full name (`kafka/logs`) and its options."""
 
     kind: Text
     name: Text
-    settings: dict[str, Any]
+    options: Options
+
+
+class _Login(NamedTuple):
+    user: RawValue
+    password: RawValue
+    headers: list[http.Header]
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
+    """Fill the reader's settings, and return the merged files, for `lab shipper fix` to edit."""
     root = Setting(Syntax(reader), paths[0])
     for path in paths:
         for file in reader.open(path):
-            _load(root, file)
-    tree = section(root.plain())
+            _merge_file(reader, root, file)
+    tree = section(root.plain())  # This is the same config as nested dicts.
     reader.settings.start_failures += removed_component_warnings(tree, reader.image)
 
     pipelines = section(tree, "service", "pipelines")
@@ -89,25 +98,22 @@ def _kind_of(name: str) -> str:
     return name.partition("/")[0]
 
 
-def _load(setting: Setting, file: TextFile) -> None:
+def _merge_file(reader: Reader, setting: Setting, file: TextFile) -> None:
     """Merge a file into a setting, with the files that `${file:...}` includes."""
-    setting.load(yaml_config(file), file.path)
+    setting.merge(yaml_config(file), file.path)
     for child in list(setting.walk()):
         if isinstance(child.value, str) and (include := _INCLUDE.fullmatch(child.value)):
             name = Text(include[1], where(child.value))
             child.value = {}
-            if files := setting.syntax.reader.open(name):
-                _load(child, files[0])
+            if files := reader.open(name):
+                _merge_file(reader, child, files[0])
 
 
-def _used_components(tree: dict[str, Any], group: str, users: _Pipelines) -> Iterator[_Component]:
-    """Yield each component of a group, such as "exporters", that any of the `users` lists.
-
-    The users are pipelines, or for the group "extensions" the section `service`.
-    """
+def _used_components(tree: Options, group: str, owners: Sequence[Options]) -> Iterator[_Component]:
+    """Yield each component of a group, such as "exporters", that a pipeline or `service` lists."""
     names = []
-    for user in users:
-        names += [name for name in listed(user.get(group)) if isinstance(name, str)]
+    for owner in owners:
+        names += [name for name in listed(owner.get(group)) if isinstance(name, str)]
 
     places = {name: where(name) for name in section(tree, group)}
     for name in dict.fromkeys(names):
@@ -120,108 +126,124 @@ def _used_components(tree: dict[str, Any], group: str, users: _Pipelines) -> Ite
 
 
 def _read_receiver(reader: Reader, receiver: _Component) -> None:
-    kind, name, settings = receiver
+    kind, name, options = receiver
     if kind == "receiver_creator":
         reader.record_file_input([Text("/var/log/pods/*/*/*.log", name.where)])
     elif kind in ("filelog", "file_log"):
-        discovery_s = reader.seconds(settings.get("poll_interval"), default=0.2)
-        patterns = listed(settings.get("include"))
-        reader.record_file_input(patterns, listed(settings.get("exclude")), discovery_s)
+        discovery_s = reader.seconds(options.get("poll_interval"), default=0.2)
+        patterns = listed(options.get("include"))
+        reader.record_file_input(patterns, listed(options.get("exclude")), discovery_s)
     else:
         reader.settings.other_inputs.append(name)
 
-    for operator in sections(settings.get("operators")):
+    for operator in sections(options.get("operators")):
         if operator.get("type") == "filter":
-            samples = "drop_ratio" in operator
-            keeps = _filter_keeps(operator.get("expr"), operator)
             reader.settings.add_filter(
-                "operator filter", operator, operator, samples=samples, keeps=keeps
+                "operator filter",
+                place=operator,
+                rule=operator,
+                samples="drop_ratio" in operator,
+                keeps=_filter_keeps(operator.get("expr"), operator),
             )
 
 
 def _read_processor(reader: Reader, processor: _Component) -> None:
-    kind, name, settings = processor
+    kind, name, options = processor
     if kind in _DROPPING_PROCESSORS:
-        conditions = [section(settings, "logs").get("log_record"), settings.get("log_conditions")]
-        samples = kind == "probabilistic_sampler"
-        keeps = _filter_keeps(conditions, settings)
-        title = f"processor {name}"
-        reader.settings.add_filter(title, name, settings, samples=samples, keeps=keeps)
+        conditions = [section(options, "logs").get("log_record"), options.get("log_conditions")]
+        reader.settings.add_filter(
+            f"processor {name}",
+            place=name,
+            rule=options,
+            samples=kind == "probabilistic_sampler",
+            keeps=_filter_keeps(conditions, options),
+        )
     elif kind == "batch":
-        reader.settings.add_flush_delay(reader.seconds(settings.get("timeout"), default=0.2))
+        reader.settings.note_flush_delay(reader.seconds(options.get("timeout"), default=0.2))
 
-    if variable := section(settings, "filter").get("node_from_env_var"):
+    # The processor k8sattributes reads the name of its node from a variable.
+    if variable := section(options, "filter").get("node_from_env_var"):
         reader.require_variable(reader.value(variable))
 
 
-def _filter_keeps(conditions: Any, settings: dict[str, Any]) -> PodCondition | None:
-    """Return the test for the pods that a filter keeps, or None if no condition tells that."""
-    tests = [expression_test(condition) for condition in strings(conditions)]
-    if not tests or "drop_ratio" in settings:
+def _filter_keeps(expressions: RawValue, options: Options) -> PodCondition | None:
+    """Return the condition for the pods that a filter keeps, or None if that is unknown."""
+    drops = [parse_expression(expression) for expression in strings(expressions)]
+    if not drops or "drop_ratio" in options:  # With a ratio, even a matching line may be kept.
         return None
-    return any_of(tests).negated()  # Any true condition drops a line.
+    return any_of(drops).negated()
 
 
-def _read_service(reader: Reader, tree: dict[str, Any]) -> None:
-    for kind, _, settings in _used_components(tree, "extensions", [section(tree, "service")]):
+def _read_service(reader: Reader, tree: Options) -> None:
+    for kind, _, options in _used_components(tree, "extensions", [section(tree, "service")]):
         if kind == "file_storage":
-            reader.record_state(folder=settings.get("directory") or "/var/lib/otelcol/file_storage")
-            reader.record_state(folder=section(settings, "compaction").get("directory"))
+            reader.record_state(folder=options.get("directory") or "/var/lib/otelcol/file_storage")
+            reader.record_state(folder=section(options, "compaction").get("directory"))
 
     metrics = section(tree, "service", "telemetry", "metrics")
     if reader.value(metrics.get("level")).lower() != "none":
         reader.settings.metrics_port = reader.port(_metrics_address(metrics))
 
 
-def _metrics_address(metrics: dict[str, Any]) -> Any:
+def _metrics_address(metrics: Options) -> RawValue:
     for entry in sections(metrics.get("readers")):
         if port := section(entry, "pull", "exporter", "prometheus").get("port"):
             return port
     return metrics.get("address")
 
 
-def _read_exporters(reader: Reader, tree: dict[str, Any], logs_pipelines: _Pipelines) -> None:
+def _read_exporters(reader: Reader, tree: Options, logs_pipelines: _Pipelines) -> None:
     logs_exporters = list(_used_components(tree, "exporters", logs_pipelines))
     for exporter in logs_exporters:
         _read_logs_exporter(reader, tree, exporter, logs_pipelines)
 
-    if reader.settings.topics:
+    if any(exporter.kind == "kafka" for exporter in logs_exporters):
         # The Kafka exporters of metrics and traces also name brokers and certificates.
         all_pipelines = sections(list(section(tree, "service", "pipelines").values()))
         for exporter in _used_components(tree, "exporters", all_pipelines):
             if exporter.kind == "kafka" and exporter not in logs_exporters:
-                _read_kafka_exporter(reader, exporter, logs_route=None)
+                output = _kafka_output(reader, exporter)
+                output.topics = ()  # It sends no logs.
+                _add_kafka_output(reader, output, exporter.options)
     elif not reader.settings.http_outputs:
-        for name in section(tree, "exporters"):
-            if _kind_of(name) == "kafka":
-                advice = "add it to service.pipelines.logs.exporters"
-                raise mistake(name, f"no logs pipeline uses the exporter {name}", advice)
+        _refuse_unused_kafka_exporter(tree)
+
+
+def _refuse_unused_kafka_exporter(tree: Options) -> None:
+    for name in section(tree, "exporters"):
+        if _kind_of(name) == "kafka":
+            advice = "add it to service.pipelines.logs.exporters"
+            raise mistake(name, f"no logs pipeline uses the exporter {name}", advice)
 
 
 def _read_logs_exporter(
-    reader: Reader, tree: dict[str, Any], exporter: _Component, logs_pipelines: _Pipelines
+    reader: Reader, tree: Options, exporter: _Component, logs_pipelines: _Pipelines
 ) -> None:
-    kind, name, settings = exporter
-    positions = []
-    own_pipelines = []
-    for position, pipeline in enumerate(logs_pipelines):
-        if name in listed(pipeline.get("exporters")):
-            positions.append(str(position))
-            own_pipelines.append(pipeline)
-    route = ",".join(positions)
-    reader.settings.lines_by_route[route] = _line_patterns(reader, tree, own_pipelines)
+    kind, name, options = exporter
+    own_pipelines = {
+        str(position): pipeline
+        for position, pipeline in enumerate(logs_pipelines)
+        if name in listed(pipeline.get("exporters"))
+    }
+    route = ",".join(own_pipelines)
+    reader.settings.lines_by_route[route] = _line_sources(reader, tree, [*own_pipelines.values()])
 
     if kind == "kafka":
-        _read_kafka_exporter(reader, exporter, logs_route=route)
+        output = _kafka_output(reader, exporter)
+        output.route = route
+        reader.settings.note_retry_pause(_retry_pause_s(reader, options))
+        _add_kafka_output(reader, output, options)
     elif kind not in _LOCAL_EXPORTERS:
-        # The exporter for OpenSearch has its client's settings below `http`.
-        client = _Component(kind, name, settings | section(settings, "http"))
-        read = partial(_http_output, reader, client, route, section(tree, "extensions"))
-        http.add_http_output(reader, name, client.settings, read)
+        # The exporter for OpenSearch has its client's options below `http`.
+        client = _Component(kind, name, options | section(options, "http"))
+        extensions = section(tree, "extensions")
+        http.add_http_output(
+            reader, name, client.options, lambda: _http_output(reader, client, route, extensions)
+        )
 
 
-def _line_patterns(reader: Reader, tree: dict[str, Any], pipelines: _Pipelines) -> list[str]:
-    """Return patterns for the lines that these pipelines can get. "*" stands for any line."""
+def _line_sources(reader: Reader, tree: Options, pipelines: _Pipelines) -> list[str]:
+    """Return where the pipelines' lines come from: ["pods", "/app/*.log"], or ["*"] if unknown."""
     names = list(strings([pipeline.get("receivers") for pipeline in pipelines]))
     connectors = section(tree, "connectors")
     if any(name in connectors or name.startswith("receiver_creator") for name in names):
@@ -234,63 +256,69 @@ def _line_patterns(reader: Reader, tree: dict[str, Any], pipelines: _Pipelines) 
 
 
 def _http_output(
-    reader: Reader, exporter: _Component, route: str, extensions: dict[str, Any]
+    reader: Reader, exporter: _Component, route: str, extensions: Options
 ) -> http.HttpOutput | None:
-    kind, name, settings = exporter
+    kind, name, options = exporter
     if kind not in _HTTP_EXPORTERS:
         return None
-    if settings.get("cloudid"):
+    if options.get("cloudid"):
         raise http.unsupported_login(name, "an Elastic Cloud ID")
-    http.refuse_proxy(reader, settings.get("proxy_url"))
+    http.refuse_proxy(reader, options.get("proxy_url"))
 
-    tls = section(settings, "tls")
-    output = http.HttpOutput(
-        kind=_HTTP_EXPORTERS[kind],
-        urls=settings.get("endpoints") or settings.get("endpoint"),
-        tls=_HTTP_EXPORTERS[kind] == "otlp-grpc" and _uses_tls(reader, tls),
+    protocol = _HTTP_EXPORTERS[kind]
+    tls = section(options, "tls")
+    uses_tls = protocol == "otlp-grpc" and _uses_tls(reader, tls)  # Over HTTP, the scheme decides.
+    urls, url_role = _urls(exporter)
+    login = _read_login(reader, options, extensions)
+    return http.HttpOutput(
+        kind=protocol,
+        urls=urls,
+        url_role=url_role,
+        tls=uses_tls,
         tls_files=tls_settings(tls, *_TLS_FILE_KEYS),
         tls_texts=tls_settings(tls, *_TLS_TEXT_KEYS),
         server_name=tls.get("server_name_override"),
-        user=settings.get("user"),
-        password=settings.get("password"),
-        headers=http.header_pairs(settings.get("headers")),
-        token=("ApiKey", settings.get("api_key")),
+        user=login.user,
+        password=login.password,
+        headers=login.headers,
+        token=_token(exporter),
         route=route,
+        flush_s=_flush_s(reader, exporter),
+        retry_pause_s=_http_retry_pause_s(reader, exporter),
     )
-    if logs_url := settings.get("logs_endpoint"):
-        output.urls = logs_url
-        output.url_role = "otlp_url"
-    elif kind == "loki":
-        output.url_role = "loki_url"
+
+
+def _urls(exporter: _Component) -> tuple[RawValue, Role]:
+    kind, _, options = exporter
+    if logs_url := options.get("logs_endpoint"):
+        return logs_url, "otlp_url"
+    urls = options.get("endpoints") or options.get("endpoint")
+    return urls, "loki_url" if kind == "loki" else "url"
+
+
+def _token(exporter: _Component) -> http.Token | None:
+    kind, _, options = exporter
     if kind == "splunk_hec":
-        output.token = ("Splunk", settings.get("token"))
-
-    authenticator = reader.value(section(settings, "auth").get("authenticator"))
-    _apply_authenticator(reader, output, authenticator, section(extensions, authenticator))
-    _apply_timing(reader, output, exporter)
-    return output
+        return http.Token("Splunk", options.get("token"))
+    return http.Token("ApiKey", options["api_key"]) if "api_key" in options else None
 
 
-def _apply_timing(reader: Reader, output: http.HttpOutput, exporter: _Component) -> None:
-    kind, _, settings = exporter
-    batch = section(settings, "sending_queue", "batch") or section(settings, "batcher")
-    output.flush_s = reader.seconds(batch.get("flush_timeout"), default=0.0)
-    output.retry_pause_s = _retry_pause_s(reader, settings)
-
-    if kind == "elasticsearch":
-        # This exporter has its own retries, and a buffer that older versions flush after 30 s.
-        interval = section(settings, "flush").get("interval")
-        output.flush_s = output.flush_s or reader.seconds(interval, default=30.0)
-        output.retry_pause_s = _elasticsearch_retry_pause_s(reader, section(settings, "retry"))
+def _flush_s(reader: Reader, exporter: _Component) -> float:
+    kind, _, options = exporter
+    batch = section(options, "sending_queue", "batch") or section(options, "batcher")
+    flush_s = reader.seconds(batch.get("flush_timeout"), default=0.0)
+    if kind == "elasticsearch" and not flush_s:  # Older versions have a buffer of their own.
+        return reader.seconds(section(options, "flush").get("interval"), default=30.0)
+    return flush_s
 
 
-def _uses_tls(reader: Reader, tls: dict[str, Any]) -> bool:
+def _uses_tls(reader: Reader, tls: Options) -> bool:
     """Return whether a client uses TLS. A CA turns it on in spite of `insecure: true`."""
     return not reader.flag(tls.get("insecure")) or "ca_file" in tls or "ca_pem" in tls
 
 
-def _retry_pause_s(reader: Reader, settings: dict[str, Any]) -> float:
-    retry = section(settings, "retry_on_failure")
+def _retry_pause_s(reader: Reader, options: Options) -> float:
+    retry = section(options, "retry_on_failure")
     if not reader.flag(retry.get("enabled"), default=True):
         return 0.0
 
@@ -299,87 +327,92 @@ def _retry_pause_s(reader: Reader, settings: dict[str, Any]) -> float:
     return interval_s * (1 + reader.number(retry.get("randomization_factor"), default=0.5))
 
 
-def _elasticsearch_retry_pause_s(reader: Reader, retry: dict[str, Any]) -> float:
+def _http_retry_pause_s(reader: Reader, exporter: _Component) -> float:
+    if exporter.kind != "elasticsearch":
+        return _retry_pause_s(reader, exporter.options)
+
+    # This exporter has its own retries, whose pause doubles each time.
+    retry = section(exporter.options, "retry")
     retries = reader.number(retry.get("max_retries") or retry.get("max_requests"), default=2.0)
     first_pause_s = reader.seconds(retry.get("initial_interval"), default=0.1)
     pause_s = first_pause_s * 2 ** min(retries, _DOUBLINGS_MAX)
     return min(pause_s, reader.seconds(retry.get("max_interval"), default=60.0))
 
 
-def _apply_authenticator(
-    reader: Reader, output: http.HttpOutput, name: Text, settings: dict[str, Any]
-) -> None:
+def _read_login(reader: Reader, options: Options, extensions: Options) -> _Login:
+    """Return an exporter's login. The extension in `auth.authenticator` can supply or extend it."""
+    name = reader.value(section(options, "auth").get("authenticator"))
     for prefix, title in _CLOUD_LOGINS_BY_PREFIX.items():
         if name.startswith(prefix):
             raise http.unsupported_login(name, title)
 
-    if login := section(settings, "client_auth"):
-        output.user = login.get("username")
-        output.password = login.get("password")
-    elif name.startswith("bearertoken"):
-        raw_token = _bearer_token(reader, settings)
-        scheme = reader.value(settings.get("scheme"), default="Bearer")
+    extension = section(extensions, name)
+    headers = http.header_pairs(options.get("headers"))
+    if basic := section(extension, "client_auth"):
+        return _Login(basic.get("username"), basic.get("password"), headers)
+
+    if name.startswith("bearertoken"):
+        raw_token = _bearer_token(reader, extension)
+        scheme = reader.value(extension.get("scheme"), default="Bearer")
         token = reader.value(raw_token, role="password")
-        header = reader.value(settings.get("header"), default="Authorization")
-        output.headers.append((header, f"{scheme} {token}"))
+        header = reader.value(extension.get("header"), default="Authorization")
+        headers.append((header, f"{scheme} {token}"))
+    return _Login(options.get("user"), options.get("password"), headers)
 
 
-def _bearer_token(reader: Reader, settings: dict[str, Any]) -> Any:
-    if "filename" not in settings:
-        tokens = listed(settings.get("tokens"))
-        return tokens[0] if tokens else settings.get("token")
+def _bearer_token(reader: Reader, options: Options) -> RawValue:
+    if "filename" not in options:
+        tokens = listed(options.get("tokens"))
+        return tokens[0] if tokens else options.get("token")
 
-    path = reader.path(settings["filename"], role="file")
+    path = reader.path(options["filename"], role="file")
     if "/secrets/kubernetes.io/" in path:
         return "*"  # The service account's token is known only at run time.
     return reader.variables.file_content(path, "password")
 
 
-def _read_kafka_exporter(reader: Reader, exporter: _Component, *, logs_route: str | None) -> None:
-    """Read a Kafka exporter. `logs_route` is None if it exports only metrics or traces."""
-    _, name, settings = exporter
-    auth = section(settings, "auth")
+def _kafka_output(reader: Reader, exporter: _Component) -> kafka.KafkaOutput:
+    _, name, options = exporter
+    auth = section(options, "auth")
     if "kerberos" in auth:
         raise kafka.unsupported_login(auth, "Kerberos")
 
-    logs = section(settings, "logs")
-    raw_topic = logs.get("topic") or settings.get("topic")
+    logs = section(options, "logs")
+    raw_topic = logs.get("topic") or options.get("topic")
     topics = [reader.value(raw_topic, role="topic", default="otlp_logs")]
-    if settings.get("topic_from_attribute") or logs.get("topic_from_metadata_key"):
+    if options.get("topic_from_attribute") or logs.get("topic_from_metadata_key"):
         topics.append(Text("*"))
 
-    retry = section(settings, "retry_on_failure")
-    output = kafka.KafkaOutput(
+    retry = section(options, "retry_on_failure")
+    retry_s = reader.seconds(retry.get("max_elapsed_time"), default=300.0)
+    return kafka.KafkaOutput(
         place=name,
-        brokers=settings.get("brokers") or Text("localhost:9092", name.where),
-        acks=section(settings, "producer").get("required_acks", "1"),
+        brokers=options.get("brokers") or Text("localhost:9092", name.where),
+        topics=topics,
+        acks=section(options, "producer").get("required_acks", "1"),
         acks_key="producer.required_acks",
-        line_age_s_max=reader.seconds(retry.get("max_elapsed_time"), default=300.0),
+        line_age_s_max=retry_s or math.inf,  # Zero means no limit.
     )
-    if logs_route:
-        output.route = logs_route
-        output.topics = topics
-        reader.settings.add_retry_pause(_retry_pause_s(reader, settings))
 
-    _apply_kafka_security(reader, output, settings)
+
+def _add_kafka_output(reader: Reader, output: kafka.KafkaOutput, options: Options) -> None:
+    _apply_kafka_security(reader, output, options)
     kafka.add_output(reader, output)
 
-    version = reader.value(settings.get("protocol_version"), role="tuning")
+    version = reader.value(options.get("protocol_version"), role="tuning")
     kafka.warn_of_old_protocol(reader, version, "protocol_version")
-    batch = section(settings, "sending_queue", "batch")
-    reader.settings.add_flush_delay(reader.seconds(batch.get("flush_timeout"), default=0.0))
+    batch = section(options, "sending_queue", "batch")
+    reader.settings.note_flush_delay(reader.seconds(batch.get("flush_timeout"), default=0.0))
 
 
-def _apply_kafka_security(
-    reader: Reader, output: kafka.KafkaOutput, settings: dict[str, Any]
-) -> None:
-    auth = section(settings, "auth")
+def _apply_kafka_security(reader: Reader, output: kafka.KafkaOutput, options: Options) -> None:
+    auth = section(options, "auth")
     if login := section(auth, "sasl") or section(auth, "plain_text"):
         output.mechanism = login.get("mechanism") or "PLAIN"
         output.user = login.get("username")
         output.password = login.get("password")
 
-    tls = settings.get("tls", auth.get("tls"))
+    tls = options.get("tls", auth.get("tls"))
     if isinstance(tls, dict) and _uses_tls(reader, tls):
         output.tls = True
         output.tls_files = tls_settings(tls, *_TLS_FILE_KEYS)
@@ -399,7 +432,7 @@ OTEL_COLLECTOR = Format(
     ),
     config_options=("--config",),
     default_config="/etc/otelcol-contrib/config.yaml",
-    read=_read,
+    parse=_read,
     output_example="the exporter `kafka` or `otlp`, also in service.pipelines.logs.exporters",
     config_variables=("SPLUNK_CONFIG",),
 )

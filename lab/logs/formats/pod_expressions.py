@@ -3,13 +3,14 @@
 Both languages write conditions almost as Python does, so a condition is translated token by token:
 
     .kubernetes.pod_namespace == "shop" && !exists(.level)
-    path0 == 'shop' and not exists(path7)
+    path0 == 'shop' and not exists(path1)
 
 Python's parser builds the syntax tree, which is interpreted here and never executed. A path to a
 pod's metadata gets the value of the lab's pods. Any other path, such as `.level`, is unknown.
 """
 
 import ast
+import itertools
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -33,11 +34,16 @@ _UNKNOWN = object()
 _CONDITION_CHARACTERS_MAX = 4000
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _TOKEN = re.compile(
-    r"(?P<skipped>#.*|\s+|!(?=\()(?<=\w!))"  # a comment, space, or the ! in string!(...)
-    rf"|(?P<string>{_STRING})|[rs]'(?P<raw>[^']*)'"  # "shop" or r'^shop'
-    rf"|(?P<path>(?:[A-Za-z_]\w*)?(?:\.\w+|\.{_STRING}|\[{_STRING}\])+)"  # .a."b" or a["b"]
-    r"|[!=<>]=|&&|\|\||\w+|."  # an operator, a word, or any other character
+    rf"""
+      (?P<skipped> \#.* | \s+ | (?<=\w)!(?=\() )  # a comment, space, or the ! in string!(...)
+    | (?P<string> {_STRING} )                     # "shop"
+    | [rs]' (?P<raw>[^']*) '                      # r'^shop'
+    | (?P<path> (?:[A-Za-z_]\w*)? (?: \.\w+ | \.{_STRING} | \[{_STRING}\] )+ )  # .a."b" or a["b"]
+    | [!=<>]= | && | \|\| | \w+ | .               # an operator, a word, or any other character
+    """,
+    re.VERBOSE,
 )
+_UNDEFINED_NAME = "variable"  # It replaces a string with a ${VARIABLE}, so its value is unknown.
 _PYTHON_WORDS = {
     "&&": "and",
     "||": "or",
@@ -59,14 +65,14 @@ class _Translation:
     """Holds a condition as Python code, the metadata behind names like path0, and its strings."""
 
     code: str
-    fields: dict[str, PodField]
-    texts: tuple[str, ...]
+    fields_by_name: dict[str, PodField]
+    string_literals: tuple[str, ...]
 
 
-def expression_test(source: str) -> PodCondition:
-    """Return the test that a condition is true."""
+def parse_expression(source: str) -> PodCondition:
+    """Convert a condition. What the lab cannot interpret has an unknown result."""
     translation = _translate(source)
-    fields = tuple(dict.fromkeys(translation.fields.values()))
+    fields = tuple(dict.fromkeys(translation.fields_by_name.values()))
     if len(source) > _CONDITION_CHARACTERS_MAX:
         return undecidable(fields)
     try:
@@ -75,33 +81,36 @@ def expression_test(source: str) -> PodCondition:
         return undecidable(fields)
 
     def holds(writers: WriterPods) -> Truth:
-        values = {name: field.value_of(writers) for name, field in translation.fields.items()}
+        values = {
+            name: field.value_of(writers) for name, field in translation.fields_by_name.items()
+        }
         try:
             return _truth_of(tree, values)
         except RecursionError:
             return None
 
-    return PodCondition(holds, fields, translation.texts)
+    return PodCondition(holds, fields, translation.string_literals)
 
 
 def _translate(source: str) -> _Translation:
-    words: list[str] = []
-    fields = {}
-    texts = []
+    words = []
+    fields_by_name = {}
+    literals = []
+    path_numbers = itertools.count()
     for token in _TOKEN.finditer(source):
-        if token["path"]:
-            name = f"path{len(words)}"
-            words.append(name)
-            if field := pod_field(token["path"]):
-                fields[name] = field
-        elif token["string"] or token["raw"] is not None:
-            text = _unquote(token["string"]) if token["string"] else token["raw"]
-            texts.append(text)
-            # A string with a variable becomes an undefined name, whose value is unknown.
-            words.append("variable" if "${" in text else repr(text))
-        elif not token["skipped"]:
-            words.append(_PYTHON_WORDS.get(token[0], token[0]))
-    return _Translation(" ".join(words), fields, tuple(texts))
+        match token.lastgroup:
+            case "path":
+                name = f"path{next(path_numbers)}"
+                words.append(name)
+                if field := pod_field(token["path"]):
+                    fields_by_name[name] = field
+            case "string" | "raw":
+                text = _unquote(token["string"]) if token["string"] else token["raw"]
+                literals.append(text)
+                words.append(_UNDEFINED_NAME if "${" in text else repr(text))
+            case None:
+                words.append(_PYTHON_WORDS.get(token[0], token[0]))
+    return _Translation(" ".join(words), fields_by_name, tuple(literals))
 
 
 def _unquote(string: str) -> str:
@@ -109,6 +118,7 @@ def _unquote(string: str) -> str:
 
 
 def _truth_of(node: ast.expr, values: Mapping[str, str | None]) -> Truth:
+    """Return True or False, or None for any value that is not known to be a boolean."""
     value = _evaluate(node, values)
     return value if isinstance(value, bool) else None
 

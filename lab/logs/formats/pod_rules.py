@@ -9,7 +9,7 @@ whether the config would ignore them. Each parser turns its filters into a `PodC
 
 import re
 import warnings
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from typing import Literal, NamedTuple
@@ -28,20 +28,22 @@ FieldKind = Literal[
 ]
 _PATH_PATTERNS: dict[FieldKind, str] = {
     "namespace": r"kubernetes\.(?:namespace|namespace_name|pod_namespace)|k8s\.namespace\.name",
-    "label": r"(?:kubernetes\.(?:pod_)?labels|k8s\.pod\.labels?)\.(.+)",
-    "annotation": r"(?:kubernetes\.(?:pod_)?annotations|k8s\.pod\.annotations?)\.(.+)",
+    "label": r"(?:kubernetes\.(?:pod_)?labels|k8s\.pod\.labels?)\.(?P<key>.+)",
+    "annotation": r"(?:kubernetes\.(?:pod_)?annotations|k8s\.pod\.annotations?)\.(?P<key>.+)",
     "namespace label": (
         r"(?:kubernetes\.namespace_labels|kubernetes_namespace\.labels|k8s\.namespace\.labels?)"
-        r"\.(.+)"
+        r"\.(?P<key>.+)"
     ),
     "container": r"kubernetes\.container[._]name|k8s\.container\.name",
 }
-"""Fluent Bit, Fluentd, Vector, Filebeat and the Collector give these names to a pod's metadata."""
-
+"""Fluent Bit, Fluentd, Vector, Filebeat and the Collector give these names to a pod's metadata.
+The controller has no path, because only Prometheus's relabeling rules look at it."""
+_PATH_PART = re.compile(r"""[^\s$.\[\]'"]+""")  # Dots, brackets and quotes separate the parts.
+_COLLECTOR_PREFIX = re.compile(r"^(?:resource\.attributes|resource|attributes)\.")
 
 Truth = bool | None
-"""This is the result of a test. None means that it depends on something that the lab does not
-know, such as a line's text."""
+"""This is the result of a condition. None means that it depends on something that the lab does
+not know, such as a line's text."""
 
 
 class PodField(NamedTuple):
@@ -55,20 +57,22 @@ class PodField(NamedTuple):
 
     def value_of(self, writers: WriterPods) -> str | None:
         """Return the writers' value of this field, or None if they lack it."""
-        single_values = {
-            "namespace": writers.namespace,
-            "container": CONTAINER_NAME,
-            "controller kind": OWNER_KIND,
-            "controller name": WORKLOAD_NAME,
-        }
-        if self.kind in single_values:
-            return single_values[self.kind]
+        match self.kind:
+            case "namespace":
+                return writers.namespace
+            case "container":
+                return CONTAINER_NAME
+            case "controller kind":
+                return OWNER_KIND
+            case "controller name":
+                return WORKLOAD_NAME
+            case "label":
+                entries: Mapping[str, str] = writers.all_labels
+            case "annotation":
+                entries = writers.annotations
+            case "namespace label":
+                entries = writers.all_namespace_labels
 
-        entries = {
-            "label": writers.all_labels,
-            "annotation": writers.annotations,
-            "namespace label": writers.all_namespace_labels,
-        }[self.kind]
         # Many programs replace the punctuation in keys, so the comparison ignores it.
         values = {with_underscores(key): value for key, value in entries.items()}
         return values.get(with_underscores(self.key))
@@ -80,8 +84,9 @@ class PodCondition:
 
     Args:
         holds: returns the result for the writers.
-        fields: the metadata that the test looks at.
-        texts: the values and patterns with which the test compares the fields.
+        fields: the metadata that the condition looks at.
+        texts: the values and patterns with which it compares the fields. From these and the
+            fields, the lab proposes metadata with which the writers would pass.
     """
 
     holds: Callable[[WriterPods], Truth]
@@ -92,8 +97,11 @@ class PodCondition:
         return PodCondition(lambda writers: negate(self.holds(writers)), self.fields, self.texts)
 
 
+ALWAYS = PodCondition(holds=lambda _: True)
+
+
 class PodRule(NamedTuple):
-    """Holds a filter's name with its place, and the test for the pods whose lines it keeps."""
+    """Holds a filter's name with its place, and the condition for the pods whose lines it keeps."""
 
     title: Text
     keeps: PodCondition
@@ -109,25 +117,25 @@ def pod_field(path: str) -> PodField | None:
 
     Both `$kubernetes['labels']['team']` and `.kubernetes.pod_labels.team` are the label team.
     """
-    # The programs write a path with dots or brackets. The Collector also puts a prefix before it.
-    dotted = ".".join(re.findall(r"[^\s$.\[\]'\"]+", path))
-    dotted = re.sub(r"^(?:resource\.attributes|resource|attributes)\.", "", dotted)
+    # `resource.attributes["k8s.namespace.name"]` becomes k8s.namespace.name.
+    dotted = _COLLECTOR_PREFIX.sub("", ".".join(_PATH_PART.findall(path)))
 
     for kind, pattern in _PATH_PATTERNS.items():
         if match := re.fullmatch(pattern, dotted):
-            return PodField(kind, key="".join(match.groups()))
+            return PodField(kind, key=match.groupdict().get("key", ""))
     return None
 
 
 def undecidable(fields: tuple[PodField, ...] = ()) -> PodCondition:
-    """Return a test whose result is always unknown, and which is known to look at `fields`."""
+    """Return a condition whose result is always unknown, and which is known to look at `fields`."""
     return PodCondition(lambda _: None, fields)
 
 
-def opaque_rule_test(rule: str) -> PodCondition:
-    """Return the undecidable test for a script or setting that the lab cannot interpret.
+def opaque_condition(rule: str) -> PodCondition:
+    """Return the undecidable condition for a script or setting that the lab cannot interpret.
 
-    If the rule mentions `container_name`, its fields are the kinds of metadata that it mentions.
+    Fields are guessed only if the rule mentions `container_name`. A script that compares
+    container_name and namespace_name, for example, gets the fields container and namespace.
     """
     if not re.search(r"(?i)container\W*_?name", rule):
         return undecidable()
@@ -162,22 +170,22 @@ def all_hold(results: Iterable[Truth]) -> Truth:
     return None if None in distinct else True
 
 
-def all_of(tests: Sequence[PodCondition]) -> PodCondition:
-    """Return the test that holds if all of these tests do."""
-    fields = tuple(dict.fromkeys(chain.from_iterable(test.fields for test in tests)))
-    texts = tuple(chain.from_iterable(test.texts for test in tests))
+def all_of(conditions: Sequence[PodCondition]) -> PodCondition:
+    """Return the condition that holds if all of these conditions do."""
+    fields = tuple(dict.fromkeys(chain.from_iterable(part.fields for part in conditions)))
+    texts = tuple(chain.from_iterable(part.texts for part in conditions))
     return PodCondition(
-        lambda writers: all_hold(test.holds(writers) for test in tests), fields, texts
+        lambda writers: all_hold(part.holds(writers) for part in conditions), fields, texts
     )
 
 
-def any_of(tests: Sequence[PodCondition]) -> PodCondition:
-    """Return the test that holds if one of these tests does."""
-    return all_of([test.negated() for test in tests]).negated()
+def any_of(conditions: Sequence[PodCondition]) -> PodCondition:
+    """Return the condition that holds if one of these conditions does."""
+    return all_of([part.negated() for part in conditions]).negated()
 
 
 def field_matches(path: str, pattern: str) -> PodCondition:
-    """Return the test that a record has a field at this path, in which the pattern is found."""
+    """Return the condition that a record has a field at this path that contains the pattern."""
     field = pod_field(path)
     if field is None:
         return undecidable()

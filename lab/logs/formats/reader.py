@@ -23,6 +23,10 @@ FILES_MAX = 200
 TLS_PATH = re.compile(r"(?<![\w/}*.:-])/[\w./-]{1,200}\.(?:pem|crt|cer|key)\b(?![./])")
 """This finds /certs/ca.pem, but not the end of https://host/ca.pem or of ${DIR}/ca.pem."""
 
+RawValue = Any
+"""This is a setting as the config has it, with its file and line and its variables, or None."""
+Options = dict[str, RawValue]
+
 _NUMBER = re.compile(r"[0-9]{1,12}(\.[0-9]+)?")
 _TRUE_WORDS = ("true", "on", "yes", "1")
 _DAY_S = 86_400
@@ -53,18 +57,20 @@ class Variables(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Surroundings:
-    """Says what the outputs of a config can reach."""
+    """Tells the parsers of outputs which servers the lab can offer."""
 
-    kafka_only: bool = False  # An experiment runs no other server.
+    kafka_only: bool = False  # Unlike `lab shipper test`, an experiment starts no HTTP server.
     shipper_at: Callable[[str], str] = lambda _: ""
-    """This describes the user's other shipper that answers at a host, or returns "" for none."""
+    """This describes the aggregator in the user's manifests that has a host name, or returns ""."""
 
 
 @dataclass(slots=True)
 class Reader:
     """Reads one config, and collects the parser's findings in `settings`."""
 
-    variable_pattern: re.Pattern[str]  # This has the groups `name` and `default`, or `file`.
+    variable_pattern: re.Pattern[str]
+    """This matches a variable, with the groups `name` and `default`, or `file` for ${file:PATH}.
+    A second spelling uses the group `name2`. A match without any group is the escape $$."""
     image_files: Sequence[str]  # The program's official image contains these files.
     files: Files
     variables: Variables
@@ -75,10 +81,10 @@ class Reader:
     prefers_working_folder: bool = False  # The program looks there first for an included file.
 
     settings: Settings = field(default_factory=Settings)
-    own_variables: dict[str, Any] = field(default_factory=dict, repr=False)  # The config sets them.
+    own_variables: Options = field(default_factory=dict, repr=False)  # The config sets them.
     opened: list[TextFile] = field(default_factory=list)
 
-    def open(self, name: Any, folder: str = "") -> list[TextFile]:
+    def open(self, name: RawValue, folder: str = "") -> list[TextFile]:
         """Return the config files that a path or glob pattern names, and add them to `opened`."""
         files = self.open_verbatim(name, folder)
         self.opened += files
@@ -87,14 +93,14 @@ class Reader:
             raise mistake(name, cause, "remove the include that is repeated")
         return files
 
-    def open_verbatim(self, name: Any, folder: str = "") -> list[TextFile]:
+    def open_verbatim(self, name: RawValue, folder: str = "") -> list[TextFile]:
         """Return files in which the program expands no variables, such as scripts.
 
         A relative name starts in `folder`, or in the working folder if none is given.
         """
         path = self.path(name, folder)
         if self.prefers_working_folder and "*" not in path:
-            path = self._first_existing(self.path(name), path)
+            path = self._choose_path(in_working_folder=self.path(name), in_folder=path)
 
         files = self.files.find(path)
         if files:
@@ -106,17 +112,21 @@ class Reader:
             self._check_missing_file(name, path)
         return []
 
-    def _first_existing(self, preferred: Text, fallback: Text) -> Text:
-        """Choose between two paths. A file that the lab can see wins over one in the image."""
-        if self.files.find(preferred):
-            return preferred
-        is_in_image = self._is_image_file(preferred) and self.files.may_be_in_image(preferred)
-        return preferred if is_in_image and not self.files.find(fallback) else fallback
+    def _choose_path(self, in_working_folder: Text, in_folder: Text) -> Text:
+        """Prefer a file that the lab can see to one in the image, and then the working folder."""
+        for path in (in_working_folder, in_folder):
+            if self.files.find(path):
+                return path
 
-    def _is_image_file(self, path: str) -> bool:
+        is_known = self._is_known_image_file(in_working_folder)
+        if is_known and self.files.may_be_in_image(in_working_folder):
+            return in_working_folder
+        return in_folder
+
+    def _is_known_image_file(self, path: str) -> bool:
         return any(fnmatchcase(path, pattern) for pattern in self.image_files)
 
-    def _warn_of_unmatched_pattern(self, name: Any, pattern: str) -> None:
+    def _warn_of_unmatched_pattern(self, name: RawValue, pattern: str) -> None:
         """Warn only if a mount is missing, since a program starts if a pattern matches nothing."""
         if missing_object := self.files.missing_object(pattern):
             place = where(name) or "the arguments"
@@ -126,12 +136,12 @@ class Reader:
                 f"To test them, add the manifest of the {missing_object}: -f FILE"
             )
 
-    def _check_missing_file(self, name: Any, path: str) -> None:
+    def _check_missing_file(self, name: RawValue, path: str) -> None:
         """Refuse a file that was not found, unless the container's image may have it."""
         if missing := self.files.missing_object(path):
             cause = f"it refers to {path}, but the input lacks the {missing} that is mounted there"
             raise mistake(name, cause, f"add the manifest of the {missing}: -f FILE")
-        if self._is_image_file(path):
+        if self._is_known_image_file(path):
             return
 
         if not self.files.may_be_in_image(path):
@@ -141,31 +151,28 @@ class Reader:
             f"The lab could not check {path} ({where(name)}), which must be a part of the image."
         )
 
-    def value(self, raw: Any, role: Role = "", default: str = "") -> Text:
-        """Return a setting with its variables expanded, or the default if it is missing."""
+    def value(self, raw: RawValue, role: Role = "", default: str = "") -> Text:
+        """Expand a scalar. All scalars are parsed as strings, so any other value is missing."""
         if not isinstance(raw, str):
             return Text(default, where(raw))
         expanded = self.variable_pattern.sub(lambda match: self._expand(match, raw, role), raw)
         return Text(expanded, where(raw))
 
-    def _expand(self, match: re.Match[str], raw: str, role: Role) -> str:
+    def _expand(self, match: re.Match[str], raw: str, setting_role: Role) -> str:
         """Return the text for one match of `variable_pattern`, such as ${HOST:-localhost}."""
-        # Group names must be unique, so a pattern with two alternatives has `name` and `name2`.
-        groups = {
-            group.rstrip("0123456789"): text
-            for group, text in match.groupdict().items()
-            if text is not None
-        }
-        role = role_at(match, role)
+        groups = match.groupdict()
+        role = role_at(match, setting_role)
+        if file := groups.get("file"):
+            return self.variables.file_content(self.path(Text(file, where(raw))), role)
 
-        if "file" in groups:
-            return self.variables.file_content(self.path(Text(groups["file"], where(raw))), role)
-        if "name" not in groups:  # The match is $$, an escaped dollar sign.
-            return match[0][1:]
-        name = groups["name"]
-        if name not in self.own_variables:
-            return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
+        name = groups.get("name") or groups.get("name2")
+        if name is None:
+            return "$"
+        if name in self.own_variables:
+            return self._expand_own_variable(name, role)
+        return self.variables.get(Text(name, where(raw)), role, groups.get("default"))
 
+    def _expand_own_variable(self, name: str, role: Role) -> str:
         # In `@SET HOST=${HOST}`, the right side is the container's variable. So the definition is
         # hidden while it is expanded.
         definition = self.own_variables.pop(name)
@@ -173,7 +180,7 @@ class Reader:
         self.own_variables[name] = definition
         return value
 
-    def values(self, raw: Any, role: Role = "") -> list[Text]:
+    def values(self, raw: RawValue, role: Role = "") -> list[Text]:
         """Return the entries of a list, or of a text with commas."""
         entries = []
         for item in listed(raw):
@@ -181,12 +188,12 @@ class Reader:
             entries += list_entries(text.split(","), text.where)
         return entries
 
-    def flag(self, raw: Any, *, default: bool = False) -> bool:
+    def flag(self, raw: RawValue, *, default: bool = False) -> bool:
         if not isinstance(raw, str):
             return default
         return self.value(raw, "tuning").lower() in _TRUE_WORDS
 
-    def seconds(self, raw: Any, default: float, unit_s: float = 1.0) -> float:
+    def seconds(self, raw: RawValue, default: float, unit_s: float = 1.0) -> float:
         """Return a duration such as "5m" in seconds. A plain number counts in `unit_s`."""
         text = self.value(raw, "tuning").strip()
         if _NUMBER.fullmatch(text):
@@ -197,22 +204,22 @@ class Reader:
         duration_s = parse_duration_s(text)
         return default if duration_s is None else duration_s
 
-    def number(self, raw: Any, default: float) -> float:
+    def number(self, raw: RawValue, default: float) -> float:
         """Return a setting that is a plain number, or the default for anything else."""
         text = self.value(raw, "tuning").strip()
         return float(text) if _NUMBER.fullmatch(text) else default
 
-    def port(self, raw: Any, default: int | None = None) -> int | None:
+    def port(self, raw: RawValue, default: int | None = None) -> int | None:
         """Return the port of a setting such as "2020" or "0.0.0.0:2020"."""
         match = re.search(r"(?:^|:)([0-9]{1,5})$", self.value(raw))
         return int(match[1]) if match else default
 
-    def path(self, raw: Any, folder: str = "", role: Role = "") -> Text:
+    def path(self, raw: RawValue, folder: str = "", role: Role = "") -> Text:
         """Return a setting as an absolute path. `folder` defaults to the working folder."""
         path = posixpath.join(folder or self.working_folder, self.value(raw, role))
         return Text("/" + posixpath.normpath(path).lstrip("/"), where(raw))
 
-    def options(self, *names: str) -> list[str]:
+    def argument_values(self, *names: str) -> list[str]:
         """Return the values that the container's arguments give to any of these options."""
         return list(option_values(self.arguments, names))
 
@@ -220,7 +227,7 @@ class Reader:
         """Give a variable a value if it is unset, because the program reads it by itself."""
         self.variables.get(name, role="", default=None)
 
-    def look_up_other_variables(self) -> None:
+    def expand_opened_files(self) -> None:
         """Expand all opened files, so that each unset variable gets a value, and note TLS paths."""
         for file in self.opened:
             for line in file.lines():
@@ -229,8 +236,8 @@ class Reader:
 
     def record_file_input(
         self,
-        patterns: Iterable[Any],
-        excluded: Iterable[Any] = (),
+        patterns: Iterable[RawValue],
+        excluded: Iterable[RawValue] = (),
         discovery_s: float = 0.0,
         filters: InputFilters | None = None,
     ) -> None:
@@ -241,7 +248,7 @@ class Reader:
             self.settings.log_paths.append(LogPath(path, skipped, filters or InputFilters()))
         self.settings.discovery_s = max(self.settings.discovery_s, discovery_s)
 
-    def record_state(self, *, folder: Any = None, file: Any = None) -> None:
+    def record_state(self, *, folder: RawValue = None, file: RawValue = None) -> None:
         """Record a folder or a file with offsets or buffers, unless the setting is missing."""
         if folder and isinstance(folder, str):
             self.settings.state_folders.append(str(self.path(folder, role="state")))

@@ -13,7 +13,7 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Any, Self
+from typing import Any, Final, Self
 
 from lab.logs.formats.alloy_syntax import COMPUTED
 from lab.logs.formats.pod_rules import (
@@ -28,19 +28,20 @@ from lab.logs.formats.pod_rules import (
 from lab.logs.formats.text import Text, listed, where
 from lab.logs.writer_pods import WriterPods
 
-META = "__meta_kubernetes_"
-_META_FIELDS: dict[str, FieldKind] = {
+META_PREFIX = "__meta_kubernetes_"
+_KIND_BY_META_PATTERN: dict[str, FieldKind] = {
     "namespace": "namespace",
-    "pod_label_(.+)": "label",
-    "pod_annotation_(.+)": "annotation",
+    "pod_label_(?P<key>.+)": "label",
+    "pod_annotation_(?P<key>.+)": "annotation",
     "pod_container_name": "container",
     "pod_controller_kind": "controller kind",
     "pod_controller_name": "controller name",
 }
-_PRESENCE_LABEL = re.compile(rf"{META}pod_(label|annotation)present_(.+)")
+_PRESENCE_LABEL = re.compile(rf"{META_PREFIX}pod_(label|annotation)present_(.+)")
 """A label such as `..._pod_labelpresent_app` is "true" if the pod has the label app."""
 
-_Labels = dict[str, str | None]  # None is a value that the lab does not know.
+_UNKNOWN: Final = None  # The lab does not know this value or result. A missing label is "".
+_Labels = dict[str, str | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,14 +58,17 @@ class Rule:
 
     @classmethod
     def read(cls, settings: Mapping[str, Any]) -> Self:
+        def text(key: str, if_absent: str = "") -> str:
+            return str(settings.get(key, if_absent) or "")  # A key without a value is empty.
+
         return cls(
             place=where(settings) or where(settings.get("action")),
-            action=str(settings.get("action") or "replace").lower(),
+            action=text("action").lower() or "replace",
             source_labels=[str(label) for label in listed(settings.get("source_labels"))],
-            regex=str(settings["regex"] or "") if "regex" in settings else None,
-            separator=str(settings.get("separator", ";") or ""),
-            target_label=str(settings.get("target_label") or ""),
-            replacement=str(settings.get("replacement", "$1") or ""),
+            regex=text("regex") if "regex" in settings else None,
+            separator=text("separator", if_absent=";"),
+            target_label=text("target_label"),
+            replacement=text("replacement", if_absent="$1"),
         )
 
     def compile_regex(self) -> re.Pattern[str] | None:
@@ -83,36 +87,46 @@ class Rule:
 
 
 def pod_rules(rules: Sequence[Rule]) -> Iterator[PodRule]:
-    """Yield a test for each rule that keeps or drops a pod by its metadata."""
+    """Yield a condition for each rule that keeps or drops a pod by its metadata."""
     # A rule may read a label that an earlier rule has made from the metadata, such as `ns` above.
     fields_by_label: dict[str, list[PodField]] = {}
     for index, rule in enumerate(rules):
         earlier_rules = rules[:index]
         fields = []
         for label in rule.source_labels:
-            if fields_by_label.get(label):
-                fields += fields_by_label[label]
-            elif field := _discovered_field(label) or _mapped_field(label, earlier_rules):
-                fields.append(field)
+            fields += fields_by_label.get(label) or _source_fields(label, earlier_rules)
 
         if rule.action in ("keep", "drop") and fields:
-            keeps = partial(_keeps, rule, earlier_rules)
+            # The lab searches the patterns for values that would pass, starting at this rule.
             patterns = tuple(step.regex or "" for step in (rule, *reversed(earlier_rules)))
-            test = PodCondition(keeps, tuple(dict.fromkeys(fields)), patterns)
-            yield PodRule(Text(f"{rule.action} rule", rule.place), test)
+            keeps = PodCondition(
+                holds=partial(_keeps, rule, earlier_rules),
+                fields=tuple(dict.fromkeys(fields)),
+                texts=patterns,
+            )
+            yield PodRule(Text(f"{rule.action} rule", rule.place), keeps)
         elif rule.target_label:
             fields_by_label.setdefault(rule.target_label, []).extend(fields)
 
 
+def _source_fields(label: str, earlier_rules: Sequence[Rule]) -> list[PodField]:
+    field = _discovered_field(label) or _mapped_field(label, earlier_rules)
+    return [field] if field else []
+
+
 def _discovered_field(label: str) -> PodField | None:
     """Return the metadata behind a discovered label: `..._pod_label_app` is the label app."""
-    label = _PRESENCE_LABEL.sub(rf"{META}pod_\1_\2", label)
-    for pattern, kind in _META_FIELDS.items():
-        if match := re.fullmatch(META + pattern, label):
-            # The discovery has replaced all punctuation. Restore that of the well-known labels.
-            key = re.sub(r"^app_kubernetes_io_", "app.kubernetes.io/", "".join(match.groups()))
-            return PodField(kind, key.replace("/part_", "/part-"))
+    label = _PRESENCE_LABEL.sub(rf"{META_PREFIX}pod_\1_\2", label)
+    for pattern, kind in _KIND_BY_META_PATTERN.items():
+        if match := re.fullmatch(META_PREFIX + pattern, label):
+            return PodField(kind, _with_punctuation(match.groupdict().get("key", "")))
     return None
+
+
+def _with_punctuation(key: str) -> str:
+    """Restore a well-known label: app_kubernetes_io_part_of is app.kubernetes.io/part-of."""
+    key = re.sub(r"^app_kubernetes_io_", "app.kubernetes.io/", key)
+    return key.replace("/part_", "/part-")
 
 
 def _mapped_field(label: str, earlier_rules: Sequence[Rule]) -> PodField | None:
@@ -120,8 +134,8 @@ def _mapped_field(label: str, earlier_rules: Sequence[Rule]) -> PodField | None:
     if label.startswith("__"):
         return None
     for rule in earlier_rules:
-        if rule.action == "labelmap" and (rule.regex or "").startswith(f"{META}pod_label_("):
-            return _discovered_field(f"{META}pod_label_{label}")
+        if rule.action == "labelmap" and (rule.regex or "").startswith(f"{META_PREFIX}pod_label_("):
+            return _discovered_field(f"{META_PREFIX}pod_label_{label}")
     return None
 
 
@@ -130,19 +144,20 @@ def _keeps(rule: Rule, earlier_rules: Sequence[Rule], writers: WriterPods) -> Tr
     labels: _Labels = {}
     for kind, entries in (("label", writers.all_labels), ("annotation", writers.annotations)):
         for key, value in entries.items():
-            labels[f"{META}pod_{kind}_{with_underscores(key)}"] = value
+            labels[f"{META_PREFIX}pod_{kind}_{with_underscores(key)}"] = value
     for earlier_rule in earlier_rules:
         labels |= _changed_labels(earlier_rule, labels, writers)
 
     text = _source_text(rule, labels, writers)
     regex = rule.compile_regex()
-    if text is None or regex is None:
-        return None
+    if text is _UNKNOWN or regex is None:
+        return _UNKNOWN
     matches = bool(regex.fullmatch(text))
     return matches if rule.action == "keep" else not matches
 
 
 def _changed_labels(rule: Rule, labels: _Labels, writers: WriterPods) -> _Labels:
+    """Return the labels that a rule sets. If the lab cannot compute a value, it is `_UNKNOWN`."""
     regex = rule.compile_regex()
     if rule.action == "labelmap" and regex:
         copies = {}
@@ -157,31 +172,30 @@ def _changed_labels(rule: Rule, labels: _Labels, writers: WriterPods) -> _Labels
 
     text = _source_text(rule, labels, writers)
     is_modelled = rule.action == "replace" and rule.replacement != COMPUTED
-    if not is_modelled or text is None or regex is None:
-        return {rule.target_label: None}
+    if not is_modelled or text is _UNKNOWN or regex is None:
+        return {rule.target_label: _UNKNOWN}
     match = regex.fullmatch(text)
     return {rule.target_label: rule.expand_replacement(match)} if match else {}
 
 
 def _source_text(rule: Rule, labels: _Labels, writers: WriterPods) -> str | None:
-    """Return the joined values of a rule's source labels, or None if one is unknown."""
+    """Return the joined values of a rule's source labels, or `_UNKNOWN` if one is unknown."""
     values = []
     for label in rule.source_labels:
         value = labels[label] if label in labels else _discovered_value(label, writers)
-        if value is None:
-            return None
+        if value is _UNKNOWN:
+            return _UNKNOWN
         values.append(value)
     return rule.separator.join(values)
 
 
 def _discovered_value(label: str, writers: WriterPods) -> str | None:
-    """Return the value of a label that no rule has set: "" if it is missing, None if unknown."""
     field = _discovered_field(label)
     if field is None:
         # The discovery sets more labels than the lab models.
-        return None if label.startswith(("__meta_", "__address__", COMPUTED)) else ""
+        return _UNKNOWN if label.startswith(("__meta_", "__address__", COMPUTED)) else ""
 
     value = field.value_of(writers)
-    if value is None:
+    if value is None:  # The writers lack this label or annotation.
         return ""
     return "true" if _PRESENCE_LABEL.fullmatch(label) else value

@@ -13,12 +13,15 @@ from typing import Any
 from lab.core.errors import Refused
 from lab.logs.formats.alloy_syntax import Block, parse_into
 from lab.logs.formats.pod_rules import PodRule
-from lab.logs.formats.relabel_rules import META, Rule, pod_rules
+from lab.logs.formats.relabel_rules import META_PREFIX, Rule, pod_rules
 from lab.logs.formats.text import Text, TextFile, section, sections, strings, where
 from lab.logs.formats.yaml_files import yaml_tree
 
 _Route = list[Rule]
+_KEEPS_EVERY_POD: _Route = []
 
+_ALLOY_CONFIG = re.compile(r"loki\.source\.|discovery\.")
+_PROMTAIL_CONFIG = re.compile(r"(?m)^scrape_configs:")
 _POD_LOGS = re.compile(r"/log/(?:pods|containers|\*)")
 _EQUALITY_SELECTOR = re.compile(r"(?:^|,)\s*([\w./-]+)\s*==?\s*([\w.-]+)\s*(?=,|$)")
 """In the label selector "app=shop,tier!=db", this finds only ("app", "shop")."""
@@ -26,19 +29,19 @@ _OPAQUE_SOURCE = re.compile(
     r"import\.|remotecfg|loki\.source\.(?:podlogs|docker)|otelcol\.receiver\.file"
 )
 """These blocks of Alloy may read the pods' logs by rules that the lab cannot follow."""
-_ROUTES_MAX = 50
+_ROUTES_MAX = 50  # Components that refer to each other could multiply the routes without limit.
 _COMPONENTS_PER_ROUTE_MAX = 10  # This ends the search if components refer to each other.
 
 
 def relabeling_routes(files: Iterable[TextFile]) -> list[list[PodRule]]:
     """Return the routes of all Alloy and Promtail configs among these files."""
-    alloy_config = Block(Text(""))
+    alloy_config = Block(kind=Text(""))  # Alloy's files can refer to each other, so they merge.
     routes: list[_Route] = []
     for file in files:
-        if "loki.source." in file.text or "discovery." in file.text:
+        if _ALLOY_CONFIG.search(file.text):
             parse_into(alloy_config, file)
-        if re.search(r"(?m)^scrape_configs:", file.text):
-            with suppress(Refused):
+        if _PROMTAIL_CONFIG.search(file.text):
+            with suppress(Refused):  # A file that is not valid YAML has no routes.
                 routes += _promtail_routes(section(yaml_tree(file)))
 
     routes += _alloy_routes(alloy_config)
@@ -48,7 +51,7 @@ def relabeling_routes(files: Iterable[TextFile]) -> list[list[PodRule]]:
 def _promtail_routes(config: dict[str, Any]) -> Iterator[_Route]:
     for job in sections(config.get("scrape_configs")):
         if any(map(_POD_LOGS.search, strings(job.get("static_configs")))):
-            yield []  # The job reads the pods' files without a discovery.
+            yield _KEEPS_EVERY_POD  # The job reads the pods' files without a discovery.
 
         rules = [Rule.read(rule) for rule in sections(job.get("relabel_configs"))]
         for discovery in sections(job.get("kubernetes_sd_configs")):
@@ -61,13 +64,16 @@ def _discovery_rules(namespaces: Any, selectors: Sequence[dict[str, Any]]) -> li
     """Return `keep` rules that select the same pods as a discovery's namespaces and selectors."""
     rules = []
     if names := list(strings(namespaces)):
-        rules.append(Rule(where(names), "keep", [f"{META}namespace"], regex="|".join(names)))
+        rules.append(_keep_rule(where(names), "namespace", regex="|".join(names)))
 
     for selector in strings([entry.get("label") for entry in selectors]):
         for key, value in _EQUALITY_SELECTOR.findall(selector):
-            label = f"{META}pod_label_{key}"
-            rules.append(Rule(where(selector), "keep", [label], regex=re.escape(value)))
+            rules.append(_keep_rule(where(selector), f"pod_label_{key}", regex=re.escape(value)))
     return rules
+
+
+def _keep_rule(place: str, meta_label: str, regex: str) -> Rule:
+    return Rule(place, action="keep", source_labels=[META_PREFIX + meta_label], regex=regex)
 
 
 def _alloy_routes(scope: Block) -> Iterator[_Route]:
@@ -78,7 +84,7 @@ def _alloy_routes(scope: Block) -> Iterator[_Route]:
         elif block.kind in ("loki.source.file", "loki.source.kubernetes"):
             yield from _routes_to(block, components, _COMPONENTS_PER_ROUTE_MAX)
         elif _OPAQUE_SOURCE.match(block.kind):
-            yield []
+            yield _KEEPS_EVERY_POD
 
 
 def _routes_to(block: Block, components: Mapping[str, Block], steps_left: int) -> list[_Route]:
@@ -89,16 +95,17 @@ def _routes_to(block: Block, components: Mapping[str, Block], steps_left: int) -
         namespaces = [entry.get("names") for entry in block.values_of_children("namespaces")]
         return [_discovery_rules(namespaces, block.values_of_children("selectors"))]
 
-    targets = block.attributes.get("targets") or block.attributes.get("path_targets") or []
+    # These are the tokens of a value such as `concat(discovery.relabel.pods.output, [...])`.
+    tokens = block.attributes.get("targets") or block.attributes.get("path_targets") or []
     routes: list[_Route] = []
-    if not targets or any(map(_POD_LOGS.search, targets)):
-        routes.append([])
+    if not tokens or any(map(_POD_LOGS.search, tokens)):  # No discovery selects the pods.
+        routes.append(_KEEPS_EVERY_POD)
 
-    for name in _referenced_components(targets):
+    for name in _referenced_components(tokens):
         if name in components and steps_left:
             routes += _routes_to(components[name], components, steps_left - 1)
-        else:
-            routes.append([])
+        else:  # The lab cannot follow this reference.
+            routes.append(_KEEPS_EVERY_POD)
 
     rules = [Rule.read(rule) for rule in block.values_of_children("rule")]
     return [route + rules for route in routes[:_ROUTES_MAX]]

@@ -7,13 +7,16 @@ and the variable's *role* tells it what kind of value fits: a `port` needs a num
 import re
 from typing import Literal, get_args
 
+# A server's base URL, the whole URL for Loki's pushes or for OTLP logs, and a host name
 AddressRole = Literal["url", "loki_url", "otlp_url", "host"]
+# Such as kafka:9092, logs, SCRAM-SHA-256 and SASL_SSL
 _KafkaRole = Literal["brokers", "topic", "mechanism", "protocol"]
+# A pattern of log files, their folder, a place for offsets and buffers, and a certificate's path
 _PathRole = Literal["logs", "log_folder", "state", "file"]
-_OtherRole = Literal["name_part", "port", "user", "password", "pem", "tuning", ""]
-"""A `name_part` is a part of a host name or topic. `tuning` is an option such as a time-out or a
-switch. The empty role means that the purpose is unknown."""
-Role = AddressRole | _KafkaRole | _PathRole | _OtherRole
+# A part of a host name or topic, a certificate's text, and an option such as a time-out or a switch
+_OtherRole = Literal["name_part", "pem", "tuning"]
+Role = AddressRole | _KafkaRole | _PathRole | _OtherRole | Literal["port", "user", "password", ""]
+_UNKNOWN_ROLE: Role = ""
 ADDRESS_ROLES: tuple[Role, ...] = get_args(AddressRole)
 
 # A setting can be a list such as `a,b` or `["a", "b"]`. These characters surround its entries, and
@@ -44,12 +47,11 @@ def role_at(match: re.Match[str], role: Role) -> Role:
     if role in ("brokers", "topic"):
         return "name_part"
     if role in get_args(_PathRole) and before not in _BEFORE_ENTRY:
-        return ""
+        return _UNKNOWN_ROLE  # Only the start of a path decides what kind of place it is.
     return "log_folder" if role == "logs" else role
 
 
 def _role_in_address(before: str, after: str) -> Role:
-    """Return the role of a part of a URL, given the characters around it."""
     if after == "@":
         return "password"
     if before == ":" and (after == "/" or after in _AFTER_ENTRY):

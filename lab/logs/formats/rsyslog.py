@@ -5,47 +5,51 @@ A regular expression finds the statements `input`, `action`, `global` and `inclu
 is skipped, also the older directives that start with `$`.
 """
 
+import math
 import posixpath
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from functools import partial
 
 from lab.logs.formats import http, kafka
 from lab.logs.formats.format import Format
 from lab.logs.formats.reader import Reader
 from lab.logs.formats.text import Text, TextFile
 from lab.logs.formats.tls import tls_settings
-from lab.logs.formats.urls import Url
+from lab.logs.formats.urls import kind_of_path
 
 _STRING = r"\"(?:\\.|[^\"\\])*+\"|`[^`]*`"  # This matches "text" or `echo $NAME`.
 _STATEMENT = re.compile(
-    rf"#.*|{_STRING}"  # Comments and strings match too, so that no statement is found in them.
-    rf"|\b(?P<kind>input|action|global|include)\((?P<body>(?:{_STRING}|#.*|[^()\"`#])*+)\)"
+    rf"""
+    \#.* | {_STRING}  # Comments and strings match too, so that no statement is found in them.
+    | \b (?P<kind> input|action|global|include )
+      \( (?P<body> (?: {_STRING} | \#.* | [^()"`\#] )*+ ) \)  # *+ prevents slow backtracking.
+    """,
+    re.VERBOSE,
 )
-_PARAMETER = re.compile(rf"\b([\w.]+)\s*=\s*({_STRING}|\[(?:{_STRING}|[\s,])*+\])")
-"""This matches the name and the value of `topic="logs"` or `broker=["a", "b"]`."""
+_LIST = rf"\[(?:{_STRING}|[\s,])*+\]"  # This matches ["a", "b"].
+_PARAMETER = re.compile(rf"\b(?P<name>[\w.]+)\s*=\s*(?P<value>{_STRING}|{_LIST})")
 
 
 @dataclass(frozen=True, slots=True)
 class _Statement:
-    """Holds a statement. `lists` has all values of each parameter: {"broker": ["a", "b"]}."""
+    """Holds a statement with its parameters, such as {"broker": ["a", "b"], "topic": ["logs"]}."""
 
     kind: str
-    lists: dict[str, list[Text]]
+    all_values: dict[str, list[Text]]
 
     @property
-    def parameters(self) -> dict[str, Text]:
-        """Return the first value of each parameter."""
-        return {name: values[0] for name, values in self.lists.items() if values}
+    def first_values(self) -> dict[str, Text]:
+        return {name: values[0] for name, values in self.all_values.items() if values}
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
-    for file in reader.open(paths[-1]):
+    for file in reader.open(paths[-1]):  # The last -f wins.
         for statement in _parse(reader, file):
-            if module := statement.parameters.get("type"):
+            if module := statement.first_values.get("type"):
                 _read_input_or_action(reader, module, statement)
-            reader.record_state(folder=statement.parameters.get("workdirectory"))
+            if folder := statement.first_values.get("workdirectory"):  # global() sets this.
+                reader.record_state(folder=folder)
 
 
 def _parse(reader: Reader, file: TextFile) -> Iterator[_Statement]:
@@ -60,42 +64,47 @@ def _parse(reader: Reader, file: TextFile) -> Iterator[_Statement]:
         statement = _Statement(match["kind"], _parse_parameters(match["body"], file.at(line)))
 
         if statement.kind == "include":
-            for name in statement.lists.get("file", []):
+            for name in statement.all_values.get("file", []):
                 for included in reader.open(name, posixpath.dirname(file.path)):
                     yield from _parse(reader, included)
         yield statement
 
 
 def _parse_parameters(body: str, place: str) -> dict[str, list[Text]]:
-    lists = {}
+    all_values = {}
     for name, value in _PARAMETER.findall(body):
-        lists[name.lower()] = [Text(_unquote(item), place) for item in re.findall(_STRING, value)]
-    return lists
+        all_values[name.lower()] = [
+            Text(_unquote(item), place) for item in re.findall(_STRING, value)
+        ]
+    return all_values
 
 
 def _unquote(string: str) -> str:
     """Return the content of "text", or $NAME for `echo $NAME`."""
-    without_closing_quote = string[:-1]
-    return without_closing_quote.removeprefix("`echo ").removeprefix('"')
+    if string.startswith('"'):
+        return string[1:-1]
+    return string.removesuffix("`").removeprefix("`echo ").removeprefix('"')
 
 
 def _read_input_or_action(reader: Reader, module: Text, statement: _Statement) -> None:
     if module == "imfile":
-        reader.record_file_input(statement.lists.get("file", []))
+        reader.record_file_input(statement.all_values.get("file", []))
     elif module == "omkafka":
         _read_kafka_action(reader, module, statement)
     elif statement.kind == "input":
         reader.settings.other_inputs.append(module)
     elif module != "omfile":
-        read = partial(_http_output, reader, module, statement)
-        http.add_http_output(reader, module, statement.parameters, read)
+        parameters = statement.first_values
+        http.add_http_output(
+            reader, module, parameters, lambda: _http_output(reader, module, statement)
+        )
 
 
 def _http_output(reader: Reader, module: Text, action: _Statement) -> http.HttpOutput | None:
-    parameters = action.parameters
+    parameters = action.first_values
     if module == "omhttp":
         path = "/" + reader.value(parameters.get("restpath"))
-        kind = Url("", path=path).kind_by_path or "json"
+        kind = kind_of_path(path) or "json"
         default_port = 443
     elif module == "omelasticsearch":
         kind = "opensearch"
@@ -103,35 +112,37 @@ def _http_output(reader: Reader, module: Text, action: _Statement) -> http.HttpO
     else:
         return None
 
-    header = (parameters.get("httpheaderkey", ""), parameters.get("httpheadervalue"))
+    headers = http.header_lines(action.all_values.get("httpheaders"))
+    if name := parameters.get("httpheaderkey"):
+        headers.append((name, parameters.get("httpheadervalue")))
     return http.HttpOutput(
         kind=kind,
-        urls=action.lists.get("server", "localhost"),
+        urls=action.all_values.get("server", ["localhost"]),
         url_role="host",
         port=reader.port(reader.value(parameters.get("serverport"), role="port"), default_port),
         tls=reader.flag(parameters.get("usehttps"), default=module == "omhttp"),
         tls_files=tls_settings(parameters, "tls.cacert", "tls.mycert", "tls.myprivkey"),
         user=parameters.get("uid"),
         password=parameters.get("pwd"),
-        headers=[*http.header_lines(action.lists.get("httpheaders")), header],
+        headers=headers,
         retry_pause_s=reader.seconds(parameters.get("action.resumeintervalmax"), default=1800.0),
     )
 
 
 def _read_kafka_action(reader: Reader, module: Text, action: _Statement) -> None:
-    parameters = action.parameters
+    parameters = action.first_values
     is_dynamic = reader.flag(parameters.get("dynatopic"))
     topic = Text("*") if is_dynamic else reader.value(parameters.get("topic"), role="topic")
-    output = kafka.KafkaOutput(module, action.lists.get("broker"), [topic])
+    output = kafka.KafkaOutput(module, action.all_values.get("broker"), [topic])
 
     options = {"security.protocol": "PLAINTEXT"}
-    for entry in action.lists.get("confparam", []):
+    for entry in action.all_values.get("confparam", []):
         key, _, value = entry.partition("=")
         options[key] = Text(value, entry.where)
     kafka.apply_librdkafka_options(reader, output, options)
 
     if reader.flag(parameters.get("resubmitonfailure")):
-        output.line_age_s_max = 0.0  # The action never gives a line up.
+        output.line_age_s_max = math.inf  # The action never gives a line up.
     kafka.add_output(reader, output)
 
 
@@ -143,7 +154,7 @@ RSYSLOG = Format(
     variable_pattern=re.compile(r"\$(?P<name>[A-Z][A-Z0-9_]+)\b"),
     config_options=("-f",),
     default_config="/etc/rsyslog.conf",
-    read=_read,
+    parse=_read,
     output_example='an action with type="omkafka" or "omelasticsearch"',
     config_variables=("CONFIG_FILE",),
 )

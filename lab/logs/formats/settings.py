@@ -10,10 +10,11 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from lab.logs.deployment import BrokerAddress, Output, RateLimit
-from lab.logs.formats.pod_rules import PodCondition, PodRule, opaque_rule_test
+from lab.logs.formats.pod_rules import PodCondition, PodRule, opaque_condition
 from lab.logs.formats.text import Text, where
 
 TlsRole = Literal["ca", "certificate", "key"]
+_POD_METADATA_WORD = re.compile(r"(?i)namespace|label|annotation")
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,16 +70,14 @@ class Settings:
 
     # Inputs, and the state that they keep
     log_paths: list[LogPath] = field(default_factory=list)
-    other_inputs: list[Text] = field(default_factory=list)  # These types of input read no files.
+    other_inputs: list[Text] = field(default_factory=list)  # Such as "systemd" or "forward"
     needed_annotation: Text | None = None  # A pod's log is read only if it has this set to true.
     state_folders: list[str] = field(default_factory=list)  # These hold offsets and buffers.
     state_files: list[str] = field(default_factory=list)
 
     # Filters
-    filter_notes: list[str] = field(
-        default_factory=list
-    )  # Each sentence names one that drops lines.
-    pod_rules: list[PodRule] = field(default_factory=list)  # These depend on a pod's metadata.
+    filter_notes: list[str] = field(default_factory=list)  # One sentence for each filter
+    pod_rules: list[PodRule] = field(default_factory=list)  # The filters that select by pod
     has_sampler: bool = False  # A filter may drop lines by chance or by a count.
     rate_limits: list[RateLimit] = field(default_factory=list)
 
@@ -96,8 +95,8 @@ class Settings:
     outputs_share_lines: bool = False  # Each line goes to one output, by round robin or failover.
     lines_by_route: dict[str, list[str]] = field(default_factory=dict)
     """Outputs that get the same lines have the same *route*. This maps a route to glob patterns
-    for its lines, as in {"kube.*": ["kube.*"]}. Routes whose patterns overlap can get the same
-    lines, and a route that is not listed can get any line."""
+    for the tags or files that its lines come from, as in {"app": ["/logs/app*"], "all": ["*"]}.
+    Two routes share lines if their patterns overlap. A route that is not listed gets any line."""
 
     # TLS
     tls_files: list[TlsFile] = field(default_factory=list)  # The served outputs need these.
@@ -112,27 +111,33 @@ class Settings:
     line_age_s_max: float = math.inf  # A Kafka output drops a line of this age.
 
     # Sentences for the user
-    warnings: list[str] = field(default_factory=list)  # These things may not work in the lab.
-    untested: list[str] = field(default_factory=list)  # No scenario can show these risks.
-    start_failures: list[str] = field(default_factory=list)  # The official image cannot start.
+    warnings: list[str] = field(default_factory=list)  # What may not work in the lab
+    untested: list[str] = field(default_factory=list)  # Risks that no scenario can show
+    start_failures: list[str] = field(default_factory=list)  # Why the image will fail to start
 
     # Details of the program
     metrics_port: int | None = None
     components: set[str] = field(default_factory=set)
     """The config needs these plugins, written as SECTION.TYPE. A smaller build may lack them."""
     bulk_settings_off: list[Text] = field(default_factory=list)
-    """This lists each Suppress_Type_Name or Replace_Dots that is off in Fluent Bit."""
+    """Fluent Bit has options such as Replace_Dots off, so Elasticsearch may reject lines."""
     indexes_pod_labels: bool = False  # Vector sends the pods' labels to Elasticsearch unchanged.
 
     @property
     def log_patterns(self) -> list[Text]:
         return [path.pattern for path in self.log_paths]
 
-    def add_flush_delay(self, seconds: float) -> None:
+    def note_flush_delay(self, seconds: float) -> None:
         self.flush_s = max(self.flush_s, seconds)
 
-    def add_retry_pause(self, seconds: float) -> None:
+    def note_retry_pause(self, seconds: float) -> None:
         self.retry_pause_s = max(self.retry_pause_s, seconds)
+
+    def add_tls_client(self, files: list[TlsFile]) -> None:
+        """Record the files of an output with TLS. Without a CA, it uses the image's trust store."""
+        self.tls_files += files
+        if not any(file.role == "ca" for file in files):
+            self.public_ca = True
 
     def add_rate_limit(self, lines: float, window_s: float) -> None:
         if lines > 0 and window_s > 0:
@@ -141,9 +146,9 @@ class Settings:
     def add_filter(
         self,
         title: str,
+        *,
         place: Any,
         rule: Any = "",
-        *,
         samples: bool = False,
         keeps: PodCondition | None = None,
     ) -> None:
@@ -154,11 +159,12 @@ class Settings:
             place: a value that knows the filter's file and line.
             rule: the filter's options or code, which are searched for a pod's metadata.
             samples: whether the filter may be a sampler.
-            keeps: tests whether the filter keeps a pod's lines, if the parser can tell.
+            keeps: decides whether the filter keeps a pod's lines, if the parser can tell.
         """
         self.filter_notes.append(f"The {title} ({where(place)}) can drop lines on purpose.")
         self.has_sampler |= samples
 
-        keeps = keeps or opaque_rule_test(str(rule))
-        if keeps.fields or re.search(r"(?i)namespace|label|annotation", str(rule)):
+        # A rule that the lab cannot interpret may still drop the lab's pods, so it is kept too.
+        keeps = keeps or opaque_condition(str(rule))
+        if keeps.fields or _POD_METADATA_WORD.search(str(rule)):
             self.pod_rules.append(PodRule(Text(title, where(place)), keeps))

@@ -5,6 +5,7 @@
 Here `destination` is a block, `kafka` is a *driver*, and `topic` is an option. All three are a name
 before a bracket, so the parser turns them alike into a tree of `_Call`. The default values in this
 module are those of syslog-ng.
+A `role=` tells the reader what kind of value to invent for a variable that is unset.
 """
 
 import posixpath
@@ -27,6 +28,10 @@ _TOKEN = re.compile(
     r"|(?P<word>(?:(?!=>)[^\s(){};,\"'#])+)"
     r"|(?P<stray>.)"  # a quote that is not closed
 )
+_DEFINE = re.compile(r'define\s+(?P<name>[\w-]+)\s+"?(?P<value>[^"]*)')
+_INCLUDE = re.compile(r"""include\s+["']?(?P<path>[^"'\s]+)""")
+_BUILT_IN_LIBRARY = re.compile(r"scl[./]|`scl-root`")  # The SCL has syslog-ng's own drivers.
+_DOT_D_FOLDER = re.compile(r"\.d(?:\*|$)")  # This matches the end of conf.d or conf.d*.
 _OPENING_BRACKETS = {")": "(", "}": "{"}
 _LOCAL_DESTINATIONS = ("file", "pipe", "stdout", "usertty", "channel", "log")
 _HTTP_DESTINATIONS: dict[str, OutputKind | None] = {
@@ -68,9 +73,10 @@ class _Call:
 
 def _read(reader: Reader, paths: Sequence[str]) -> None:
     root = _Call(Text(""))
-    for file in reader.open(paths[-1]):
+    for file in reader.open(paths[-1]):  # The last --cfgfile wins.
         _parse(reader, file, root)
 
+    # An unset variable gets its value at its first use, and a destination knows best what fits.
     sources_last = sorted(root.descendants(), key=lambda call: call.name == "source")
     for call in sources_last:
         if call.bracket == "{":
@@ -78,16 +84,20 @@ def _read(reader: Reader, paths: Sequence[str]) -> None:
         if call.name == "disk-buffer":
             reader.record_state(folder=call.option("dir"))
 
+    _read_retry_pauses(reader, root)
+
+    persist_files = reader.argument_values("-R", "--persist-file")  # This file has the offsets.
+    folder = posixpath.dirname(persist_files[-1]) if persist_files else "/var/lib/syslog-ng"
+    reader.record_state(folder=folder)
+
+
+def _read_retry_pauses(reader: Reader, root: _Call) -> None:
     # The default pause does not apply to Kafka, because librdkafka retries by itself.
     pauses = root.options("time-reopen")
     if not pauses and reader.settings.http_outputs:
-        reader.settings.add_retry_pause(60.0)
+        reader.settings.note_retry_pause(60.0)
     for pause in pauses:
-        reader.settings.add_retry_pause(reader.seconds(pause, default=0.0))
-
-    persist_files = reader.options("-R", "--persist-file")
-    folder = posixpath.dirname(persist_files[-1]) if persist_files else "/var/lib/syslog-ng"
-    reader.record_state(folder=folder)
+        reader.settings.note_retry_pause(reader.seconds(pause, default=0.0))
 
 
 def _tokens(file: TextFile) -> Iterator[tuple[str, Text]]:
@@ -109,7 +119,7 @@ def _parse(reader: Reader, file: TextFile, root: _Call) -> None:
     words: list[Text] = []
     for kind, text in _tokens(file):
         if kind == "pragma":
-            _define_or_include(reader, text, posixpath.dirname(file.path), stack[-1])
+            _apply_pragma(reader, text, posixpath.dirname(file.path), stack[-1])
         elif kind == "sign":
             _apply_punctuation(stack, text, words)
             words = []
@@ -149,22 +159,20 @@ def _start_call(parent: _Call, bracket: Text, words: list[Text]) -> _Call:
     return _Call(Text(name.replace("_", "-"), name.where), bracket)
 
 
-def _define_or_include(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
+def _apply_pragma(reader: Reader, line: Text, folder: str, parent: _Call) -> None:
     """Apply `@define NAME "value"` or `@include "path"`. `line` is the text after the @."""
-    if define := re.match(r"define\s+(?P<name>[\w-]+)\s+\"?(?P<value>[^\"]*)", line):
+    if define := _DEFINE.match(line):
         reader.own_variables[define["name"]] = Text(define["value"].strip(), line.where)
-        return
+    elif (include := _INCLUDE.match(line)) and not _BUILT_IN_LIBRARY.match(include["path"]):
+        for file in reader.open(Text(_file_pattern(include["path"]), line.where), folder):
+            _parse(reader, file, parent)
 
-    # The SCL is syslog-ng's own library of drivers.
-    include = re.match(r"include\s+[\"']?(?P<path>[^\"'\s]+)", line)
-    if not include or re.match(r"scl[./]|`scl-root`", include["path"]):
-        return
 
-    pattern = include["path"]
-    if pattern.endswith(("/", ".d")):  # A folder, such as "conf/" or "conf.d", means all its files.
-        pattern += "*"
-    for file in reader.open(Text(pattern.replace(".d*", ".d/*"), line.where), folder):
-        _parse(reader, file, parent)
+def _file_pattern(path: str) -> str:
+    """Return the pattern for an include. A folder, such as conf/ or conf.d, means all its files."""
+    if path.endswith("/"):
+        path += "*"
+    return _DOT_D_FOLDER.sub(".d/*", path)
 
 
 def _read_block(reader: Reader, block: _Call) -> None:
@@ -174,7 +182,7 @@ def _read_block(reader: Reader, block: _Call) -> None:
         elif block.name == "source":
             _read_source(reader, driver)
         elif block.name == "log" and driver.name == "filter":
-            reader.settings.add_filter("filter", driver.name)
+            reader.settings.add_filter("filter", place=driver.name)
 
 
 def _read_source(reader: Reader, driver: _Call) -> None:
@@ -196,6 +204,7 @@ def _read_destination(reader: Reader, driver: _Call) -> None:
     if driver.name in ("kafka", "kafka-c"):
         _read_kafka_destination(reader, driver)
     elif driver.name not in _LOCAL_DESTINATIONS:
+        # A message names the server, which is in url() or, as for network(), the first value.
         address = {"host": driver.option("url") or driver.values[:1]}
         http.add_http_output(reader, driver.name, address, lambda: _http_output(reader, driver))
 
@@ -203,20 +212,23 @@ def _read_destination(reader: Reader, driver: _Call) -> None:
 def _http_output(reader: Reader, driver: _Call) -> http.HttpOutput | None:
     if driver.name not in _HTTP_DESTINATIONS:
         return None
-    options: dict[str, list[Text]] = {call.name: call.values for call in driver.descendants()}
-    if options.keys() & {"cloud-auth", "adc", "alts", "service-account"}:
+    # Unlike `driver.option`, this has all values of an option, such as several URLs.
+    values_by_option: dict[str, list[Text]] = {
+        call.name: call.values for call in driver.descendants()
+    }
+    if values_by_option.keys() & {"cloud-auth", "adc", "alts", "service-account"}:
         raise http.unsupported_login(driver.name, "a cloud account")
     http.refuse_proxy(reader, driver.option("proxy"))
 
     return http.HttpOutput(
         kind=_HTTP_DESTINATIONS[driver.name],
-        urls=options.get("url"),
-        tls=driver.name == "opentelemetry" and "tls" in options,
-        tls_files=tls_settings(options, "ca-file", "cert-file", "key-file"),
+        urls=values_by_option.get("url"),
+        tls=driver.name == "opentelemetry" and "tls" in values_by_option,
+        tls_files=tls_settings(values_by_option, "ca-file", "cert-file", "key-file"),
         user=driver.option("user"),
         password=driver.option("password"),
-        headers=http.header_lines(options.get("headers")),
-        token=("Splunk", driver.option("token")),
+        headers=http.header_lines(values_by_option.get("headers")),
+        token=http.Token("Splunk", driver.option("token")),  # Splunk's drivers have this option.
         flush_s=_batch_timeout_s(reader, driver),
     )
 
@@ -232,13 +244,19 @@ def _read_kafka_destination(reader: Reader, driver: _Call) -> None:
     options = {"security.protocol": "PLAINTEXT"}
     for call in driver.calls:
         if call.name in ("config", "option"):
-            # An option is written as "key" => "value", or as key("value").
-            options.update(zip(call.values[::2], call.values[1::2], strict=False))
-            options.update({entry.name: entry.values[0] for entry in call.calls if entry.values})
+            options |= _key_value_pairs(call)
     kafka.apply_librdkafka_options(reader, output, options)
 
     kafka.add_output(reader, output)
-    reader.settings.add_flush_delay(_batch_timeout_s(reader, driver))
+    reader.settings.note_flush_delay(_batch_timeout_s(reader, driver))
+
+
+def _key_value_pairs(call: _Call) -> dict[str, Text]:
+    """Return the entries of config(), each written as "key" => "value" or as key("value")."""
+    keys = call.values[::2]  # The tokenizer has dropped the arrows.
+    values = call.values[1::2]
+    pairs: dict[str, Text] = dict(zip(keys, values, strict=False))
+    return pairs | {entry.name: entry.values[0] for entry in call.calls if entry.values}
 
 
 def _batch_timeout_s(reader: Reader, driver: _Call) -> float:
@@ -253,6 +271,6 @@ SYSLOG_NG = Format(
     variable_pattern=re.compile(r"`(?P<name>[A-Za-z_]\w*)`"),
     config_options=("-f", "--cfgfile"),
     default_config="/etc/syslog-ng/syslog-ng.conf",
-    read=_read,
+    parse=_read,
     output_example="a destination with kafka-c() or http()",
 )

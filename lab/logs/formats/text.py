@@ -1,8 +1,8 @@
 """Defines strings that know their file and line, and the config trees that are made of them.
 
 A parsed config is a *tree* of plain dicts and lists, with a `Text` for each key and scalar, so an
-error can point to the line of any value. A user's config can have any shape. `section`, `sections`
-and `listed` therefore return an empty result for an unexpected shape, and never fail.
+error can point to the line of any value. A user's config can have any shape, so the functions
+that walk a tree never fail: they skip what has an unexpected type.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -17,7 +17,10 @@ NESTING_MAX = 100
 
 
 class Text(str):
-    """A string from a config. `where` is its location, such as "main.conf, line 3"."""
+    """A string from a config. `where` is its location, such as "main.conf, line 3".
+
+    String methods such as `lower` return a plain `str`, which has lost the location.
+    """
 
     __slots__ = ("where",)
     where: str
@@ -35,6 +38,11 @@ class TextFile:
     path: str
     label: str
     text: str
+
+    @classmethod
+    def in_memory(cls, label: str, text: str) -> Self:
+        """Return a text that is no file of the container, such as the output of a program."""
+        return cls("", label, text)
 
     def at(self, line: int) -> str:
         return f"{self.label}, line {line}"
@@ -69,8 +77,7 @@ def mistake(place: object, cause: str, advice: str) -> Refused:
 
     `place` is the wrong part of the tree, or a plain string such as "main.conf, line 3".
     """
-    is_location = isinstance(place, str) and not isinstance(place, Text)
-    location = place if is_location else where(place)
+    location = place if type(place) is str else where(place)
     return Refused(f"use {location or 'the config'}", cause, advice)
 
 
@@ -85,7 +92,7 @@ def decode(raw: bytes, label: str) -> str:
 
 def split_first_word(line: str) -> tuple[str, str]:
     """Split "Path  /var/log" into its first word and the rest. A missing part is empty."""
-    word, rest, *_ = [*line.split(None, 1), "", ""]
+    word, rest, *_ = [*line.split(maxsplit=1), "", ""]
     return word, rest
 
 

@@ -6,7 +6,9 @@ The tree serves both to read a setting and to propose a change of it:
     flush.seconds(default=1.0)  # 5.0
     flush.set(1)                # [ConfigEdit("/etc/main.yaml", "set", ("service", "flush"), 1)]
 
-`set`, `add` and `remove` change nothing. They return edits, which `lab shipper fix` applies.
+The parser builds the tree with `merge`, `ensure_child` and `append`. In contrast, `set`, `add` and
+`remove` change nothing: they return edits, which `lab shipper fix` applies to the files.
+A *role*, such as "host", tells the reader what kind of value to invent for an unset variable.
 """
 
 from collections.abc import Callable, Iterator
@@ -49,7 +51,6 @@ class Syntax:
     """Says how a program reads its files.
 
     Args:
-        reader: expands the variables.
         names: turns a key of a file into the names of nested settings. For example, "Mem_Buf_Limit"
             is ["mem_buf_limit"] in Fluent Bit, and "queue.disk" is ["queue", "disk"] in Filebeat.
         has_dotted_keys: whether new nested keys are written as one key with dots.
@@ -64,17 +65,18 @@ class Syntax:
 class Setting:
     """Holds a value, a list or a group of settings.
 
+    After merging `queue: {size: 1}` of a.yaml and `queue: {disk: 2}` of b.yaml, the setting queue
+    has both children and both places, while its `file` and `value` are those of b.yaml.
     Indexing never fails and adds nothing: a setting that the config lacks has `exists` false.
 
     Args:
-        syntax: the program's syntax.
-        file: the file that has the setting, or that would get it.
+        file: the last file that has the setting, or the file that would get it.
         path: the setting's place in that file.
-        value: what the file has there.
+        value: what that file has there.
         children: the settings below this one, from all files.
-        places: each file and path at which the setting is written, also if a later one wins.
-        is_written: false for a group of the program's built-in defaults, which the file would
-            have to spell out.
+        places: each file and path at which the setting is written.
+        is_written: false for a group of the program's built-in defaults, which `lab shipper fix`
+            must write out in full before it can edit them.
     """
 
     syntax: Syntax
@@ -85,9 +87,9 @@ class Setting:
     places: list[tuple[str, KeyPath]] = field(default_factory=list)
     is_written: bool = True
 
-    def load(self, value: Any, file: str, path: KeyPath = ()) -> "Setting":
+    def merge(self, value: Any, file: str, path: KeyPath = ()) -> "Setting":
         """Merge what a file has at a path into this setting, and return the setting."""
-        if value is None and self.exists:
+        if value is None and self.exists:  # An empty key, such as `queue:`, overrides nothing.
             return self
 
         # Groups are merged, and all other values are replaced.
@@ -101,14 +103,18 @@ class Setting:
 
         if isinstance(value, dict):
             for key, item in value.items():
-                self.below(key).load(item, file, (*path, _plain_key(key)))
+                self.ensure_child(key).merge(item, file, (*path, _plain_key(key)))
         elif isinstance(value, list):
             for index, item in enumerate(value):
-                self.below(index).load(item, file, (*path, index))
+                self.ensure_child(index).merge(item, file, (*path, index))
         return self
 
-    def below(self, key: str | int) -> "Setting":
-        """Return the child for a key as a file spells it. Unlike indexing, this adds a new one."""
+    def append(self, entry: "Setting") -> None:
+        """List a setting below this one. The entry keeps its own file and path for edits."""
+        self.children[len(self.children)] = entry
+
+    def ensure_child(self, key: str | int) -> "Setting":
+        """Return the child for a key as a file spells it. Add the child if it is missing."""
         names: list[str | int] = [key]
         if isinstance(key, str):
             names = [Text(name, where(key)) for name in self.syntax.names(key)]
@@ -122,23 +128,27 @@ class Setting:
         """Return the merged value as dicts and lists, with a `Text` for each key and scalar."""
         if isinstance(self.value, list):
             return [child.plain() for child in self.children.values()]
-        return {name: child.plain() for name, child in self.children.items()} or self.value
+        if self.children:
+            return {name: child.plain() for name, child in self.children.items()}
+        return self.value
 
     def __getitem__(self, name: str | int) -> "Setting":
         if name in self.children:
             return self.children[name]
+        return Setting(self.syntax, self.file, self._path_for_new_child(name))
 
-        if self.syntax.has_dotted_keys and self.path and not self.places:
-            # No file has this group, so the new key extends the group's name: `queue.disk`.
+    def _path_for_new_child(self, name: str | int) -> KeyPath:
+        """Return ("queue", "disk"), or with dotted keys ("queue.disk",) if no file has `queue`."""
+        is_missing_group = bool(self.path) and not self.places
+        if self.syntax.has_dotted_keys and is_missing_group:
             *parents, group = self.path
-            return Setting(self.syntax, self.file, (*parents, f"{group}.{name}"))
-        return Setting(self.syntax, self.file, (*self.path, _plain_key(name)))
+            return (*parents, f"{group}.{name}")
+        return (*self.path, _plain_key(name))
 
     def __iter__(self) -> Iterator["Setting"]:
         """Yield the entries of a list or a group, or else the single value."""
-        if self.children or isinstance(self.value, dict | list | None):
-            return iter(self.children.values())
-        return iter([self])
+        is_scalar = not self.children and not isinstance(self.value, dict | list | None)
+        return iter([self] if is_scalar else self.children.values())
 
     @property
     def exists(self) -> bool:
@@ -149,15 +159,12 @@ class Setting:
         return str(self.syntax.reader.value(self.value, role)).strip()
 
     def texts(self, role: Role = "") -> list[str]:
-        """Return the expanded entries of a list, or the single value."""
         return [entry.text(role) for entry in self]
 
     def flag(self, *, default: bool = False) -> bool:
-        """Return the value as a boolean, or the default if it is missing or empty."""
         return self.syntax.reader.flag(self.text("tuning") or None, default=default)
 
     def seconds(self, default: float) -> float:
-        """Return a duration such as "5m" in seconds."""
         return self.syntax.reader.seconds(self.value, default)
 
     def number(self, default: float) -> float:
@@ -193,7 +200,6 @@ class Setting:
         return edits
 
     def walk(self) -> Iterator["Setting"]:
-        """Yield this setting and all settings below it."""
         yield self
         for child in self.children.values():
             yield from child.walk()

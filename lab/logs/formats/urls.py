@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from urllib.parse import unquote
 
+from lab.core.errors import Refused
 from lab.logs.deployment import OutputKind
 from lab.logs.formats.text import Text, mistake, where
 
@@ -31,10 +32,8 @@ _URL_IN_TEXT = re.compile(
     """,
     re.IGNORECASE | re.VERBOSE,
 )
-_DNS_LABEL = r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?"
-_HOST_NAME = re.compile(rf"(?=.{{1,253}}$)(?:{_DNS_LABEL}\.)*(?![0-9]+$){_DNS_LABEL}")
-"""Kubernetes accepts these names as host aliases: up to 253 characters, in labels with dots between
-them. The last label must not be a number, so the invalid address 10.0.0.256 is not a name."""
+_DNS_LABEL = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?")
+_HOST_CHARACTERS_MAX = 253
 
 _KIND_BY_PATH: dict[str, OutputKind] = {
     r"/loki/api/v1/push\b|/api/prom/push\b": "loki",
@@ -62,20 +61,20 @@ class Url:
     password: str = field(default="", repr=False)
 
     @property
-    def kind_by_path(self) -> OutputKind | None:
-        """Return the protocol of a well-known path."""
-        path = self.path.partition("?")[0]
-        for pattern, kind in _KIND_BY_PATH.items():
-            if re.search(pattern, path):
-                return kind
-        return None
-
-    @property
     def kind(self) -> OutputKind | None:
         """Return the protocol of a well-known path, or of a well-known port if there is no path."""
         if self.path.strip("/"):
-            return self.kind_by_path
+            return kind_of_path(self.path)
         return _KIND_BY_PORT.get(self.port)
+
+
+def kind_of_path(path: str) -> OutputKind | None:
+    """Return the protocol of a well-known path, such as "opensearch" for /_bulk?refresh."""
+    without_query = path.partition("?")[0]
+    for pattern, kind in _KIND_BY_PATH.items():
+        if re.search(pattern, without_query):
+            return kind
+    return None
 
 
 def parse_url(text: str) -> Url:
@@ -87,17 +86,18 @@ def parse_url(text: str) -> Url:
     """
     place = where(text) or "the address"
     match = _URL.fullmatch(text.strip())
-    host = match["host"].lower().removesuffix(".") if match else ""
+    if match is None:
+        raise _invalid_address(place)
+
+    host = match["host"].lower().removesuffix(".")
     if "*" in host:
         cause = "its host is known only when the pod runs"
         raise mistake(place, cause, "for the test, give it a fixed host name")
 
-    is_valid_host = _ipv4_address(host) or _HOST_NAME.fullmatch(host)
-    port = int(match["port"]) if match and match["port"] else None
+    port = int(match["port"]) if match["port"] else None
     is_valid_port = port is None or 0 < port < 65536
-    if not (match and is_valid_host and is_valid_port):
-        cause = "its address is not a URL or HOST:PORT with a name or an IPv4 address"
-        raise mistake(place, cause, "correct the address")
+    if not is_valid_port or not _is_valid_host(host):
+        raise _invalid_address(place)
     if _is_local(host):
         raise mistake(
             place,
@@ -109,6 +109,19 @@ def parse_url(text: str) -> Url:
     tls = match["scheme"].lower().endswith("s") if match["scheme"] else None
     user, _, password = (match["login"] or "").partition(":")
     return Url(host, port, tls, match["path"] or "", unquote(user), unquote(password))
+
+
+def _invalid_address(place: str) -> Refused:
+    cause = "its address is not a URL or HOST:PORT with a name or an IPv4 address"
+    return mistake(place, cause, "correct the address")
+
+
+def _is_valid_host(host: str) -> bool:
+    """Return whether a host is an IPv4 address, or a name that Kubernetes accepts as an alias."""
+    labels = host.split(".")
+    if labels[-1].isdigit():  # So the invalid address 10.0.0.256 does not pass as a name.
+        return _ipv4_address(host) is not None
+    return len(host) <= _HOST_CHARACTERS_MAX and all(map(_DNS_LABEL.fullmatch, labels))
 
 
 def urls_in(line: Text) -> Iterator[Text]:

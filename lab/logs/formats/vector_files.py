@@ -15,20 +15,23 @@ _SUFFIXES = (".toml", ".yaml", ".yml", ".json")
 _UNQUOTED_VARIABLE = re.compile(r"(?m)=[ \t]*(\$\{[^}\n\"]*\}|\$\w+)[ \t]*$")
 """This matches the value in `port = ${PORT}`. Vector expands variables before it parses a file, so
 it accepts that. The lab parses first, and must add quotes."""
+_COMPONENT_HEADER = re.compile(r'\s*\[\w+\."?(?P<name>[\w-]+)')  # This finds out in [sinks.out].
 
 
 def load_config(reader: Reader, paths: Sequence[str]) -> dict[str, Any]:
     """Return the merged tree of these files. A path that ends in /* stands for a folder."""
     config: dict[str, Any] = {}
     for path in paths:
-        is_folder = path.endswith("/*")
-        trees = _load_folder(reader, path) if is_folder else map(_parse, reader.open(path))
-        for tree in trees:
+        for tree in _load_trees(reader, path):
             config = _merge(config, tree)
     return config
 
 
-def _load_folder(reader: Reader, pattern: str) -> Iterator[dict[str, Any]]:
+def _load_trees(reader: Reader, pattern: str) -> Iterator[dict[str, Any]]:
+    if not pattern.endswith("/*"):
+        yield from map(_parse, reader.open(pattern))
+        return
+
     yield from map(_parse, _open_config_files(reader, pattern))
 
     # A folder may also have one component in each file, as in sinks/NAME.yaml.
@@ -55,7 +58,7 @@ def _merge(base: dict[str, Any], update: dict[str, Any]) -> dict[str, Any]:
 def _parse(file: TextFile) -> dict[str, Any]:
     if file.path.endswith(_SUFFIXES):
         is_toml = file.path.endswith(".toml")
-    else:
+    else:  # Without a known suffix, a header such as [sinks.out] reveals TOML.
         is_toml = bool(re.search(r"(?m)^\s*\[(?:sources|sinks)", file.text))
     return _parse_toml(file) if is_toml else yaml_config(file)
 
@@ -69,11 +72,14 @@ def _parse_toml(file: TextFile) -> dict[str, Any]:
 
 
 def _with_places(parsed: dict[str, Any], file: TextFile) -> dict[str, Any]:
-    """Give each value the line of its header, such as [sinks.out], since tomllib keeps no lines."""
+    """Turn each key and value into a `Text`, which knows its location for error messages.
+
+    tomllib keeps no lines, so all values below [sinks.out] get the line of that header.
+    """
     header_places: dict[str, str] = {}
     for line in file.lines():
-        if header := re.match(r"\s*\[\w+\.\"?([\w-]+)", line):
-            header_places.setdefault(header[1], line.where)
+        if header := _COMPONENT_HEADER.match(line):
+            header_places.setdefault(header["name"], line.where)
 
     tree: dict[str, Any] = {}
     for key, value in parsed.items():
@@ -88,7 +94,7 @@ def _with_places(parsed: dict[str, Any], file: TextFile) -> dict[str, Any]:
 
 
 def _toml_error(file: TextFile, error: Exception) -> Refused:
-    position = re.search(r"at line (\d+)", str(error))
+    position = re.search(r"at line (\d+)", str(error))  # Otherwise it says "at end of document".
     line = int(position[1]) if position else file.text.count("\n") + 1
     if pasting_error := pasting_mistake(file, line):
         return pasting_error

@@ -12,8 +12,8 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
 
-from lab.logs.formats.pod_expressions import expression_test
-from lab.logs.formats.pod_rules import PodCondition, all_of, any_of, pod_field, undecidable
+from lab.logs.formats.pod_expressions import parse_expression
+from lab.logs.formats.pod_rules import ALWAYS, PodCondition, all_of, any_of, pod_field, undecidable
 
 _STRING = r'"(?:[^"\\]|\\.)*"'
 _WORD = re.compile(
@@ -34,7 +34,7 @@ _Aliases = dict[str, str]
 
 
 def script_keeps(source: str) -> PodCondition:
-    """Return the test that a script does not abort. Its result is unknown for a complex script."""
+    """Return the condition that a script does not abort. It is true, false or unknown for a pod."""
     words = [word for word in _WORD.findall(source) if not word.startswith("#")]
     if len(words) > _WORDS_MAX:
         return undecidable()
@@ -43,9 +43,10 @@ def script_keeps(source: str) -> PodCondition:
     except RecursionError:
         return undecidable()
 
-    # The conditions do not decide if the script can end early, or can change what they look at.
-    if "return" in words or any(map(_holds_pod_metadata, _assigned_names(words))):
-        return undecidable(keeps.fields)
+    may_end_early = "return" in words
+    changes_metadata = any(map(_holds_pod_metadata, _assigned_names(words)))
+    if may_end_early or changes_metadata:
+        return undecidable(keeps.fields)  # The fields still tell the user what the script reads.
     return keeps
 
 
@@ -56,7 +57,7 @@ def _block_aborts(block: _Words, aliases: _Aliases) -> PodCondition:
 
 def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodCondition:
     if statement[0] == "abort":
-        return PodCondition(lambda _: True)
+        return ALWAYS
     if statement[0] == "{":
         body, _ = _split_block(statement)
         return _block_aborts(body, aliases)
@@ -64,7 +65,7 @@ def _statement_aborts(statement: _Words, aliases: _Aliases) -> PodCondition:
         return undecidable()
 
     opening = statement.index("{")
-    condition = expression_test(_to_source(statement[1:opening], aliases))
+    condition = parse_expression(_to_source(statement[1:opening], aliases))
     body, rest = _split_block(statement[opening:])
     else_body = rest[1:]  # This follows `else`, and is a block or another `if`.
 
@@ -112,9 +113,10 @@ def _assigned_names(words: _Words) -> Iterator[str]:
     """Yield the variable or field of each assignment, and both names of `value, error = ...`."""
     for index, word in enumerate(words):
         if word == "=":
-            match words[max(index - 3, 0) : index]:
+            last_three_words = words[max(index - 3, 0) : index]
+            match last_three_words:
                 case [value, ",", error]:
-                    yield from (error, value)
+                    yield from (value, error)
                 case [*_, name]:
                     yield name
 
@@ -125,7 +127,8 @@ def _find_aliases(words: _Words) -> _Aliases:
     aliases: _Aliases = {}
     for name, *rest in _statements(words):
         if rest[:1] == ["="] and assignments[name] == 1:
-            # Aliases of aliases could grow without limit. One that is cut is too long to interpret.
+            # Aliases of aliases could grow without limit. A condition with an alias that is cut is
+            # unknown, because `parse_expression` takes fewer characters than are left.
             aliases[name] = f"({_to_source(rest[1:], aliases)})"[:_ALIAS_CHARACTERS_MAX]
     return aliases
 

@@ -21,6 +21,7 @@ ALIAS_VALUES_MAX = 50_000
 # output of `kubectl get`.
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _TYPED_TAGS = {f"tag:yaml.org,2002:{name}" for name in ("int", "float", "bool")}
+_QUOTED_TEXT = re.compile(r""" ?(['"]).{2,}\1""")
 _TEMPLATE = re.compile(r"(?m)^ *(?:- +)?(?:[\w./-]+: +)?(?:\{\{.*?\}\}|\{%.*?%\})")
 """This matches a value that starts with a Helm or Jinja expression: `name: {{ .Values.name }}`."""
 
@@ -29,7 +30,7 @@ def yaml_documents(file: TextFile) -> list[Any]:
     """Return the non-empty documents of a YAML or JSON file, typed as Kubernetes reads them."""
     constructor = yaml.constructor.SafeConstructor()
 
-    def typed_value(node: Any) -> Any:
+    def typed_value(node: yaml.ScalarNode) -> Any:
         # YAML 1.1 reads 12:30 as a number in base 60, but Kubernetes keeps it as text.
         if node.tag not in _TYPED_TAGS or ":" in node.value:
             return node.value
@@ -38,7 +39,7 @@ def yaml_documents(file: TextFile) -> list[Any]:
         except (ValueError, LookupError):
             return node.value
 
-    return _YamlParser(file, typed_value, lambda node: node.value).documents()
+    return _YamlParser(file, value_of=typed_value, key_of=lambda node: node.value).documents()
 
 
 def yaml_config(file: TextFile) -> dict[str, Any]:
@@ -56,7 +57,7 @@ def yaml_tree(file: TextFile) -> Any:
     def text_of(node: Any) -> Text:
         return Text(node.value, file.at(node.start_mark.line + 1))
 
-    documents = _YamlParser(file, text_of, text_of).documents()
+    documents = _YamlParser(file, value_of=text_of, key_of=text_of).documents()
     return documents[0] if documents else None
 
 
@@ -84,7 +85,7 @@ class _YamlParser:
 
     def _convert(self, node: Any, depth: int) -> Any:
         self._values_left -= 1
-        if self._values_left < 0 or depth > NESTING_MAX:
+        if self._values_left < 0 or depth > NESTING_MAX:  # Only aliases can add depth by now.
             cause = "its YAML aliases refer to themselves or expand to too many values"
             raise Refused(f"read {self._file.label}", cause, "use fewer aliases")
 
@@ -98,6 +99,7 @@ class _YamlParser:
         mapping: dict[str, Any] = {}
         for key, item in node.value:
             if not isinstance(key, yaml.ScalarNode):
+                # `_syntax_error` recognises the usual cause, a template such as {{ .Values.a }}.
                 problem = "a key must be text"
                 error = yaml.MarkedYAMLError(problem=problem, problem_mark=key.start_mark)
                 raise _syntax_error(self._file, error)
@@ -115,6 +117,7 @@ class _YamlParser:
 
 
 def _check_nesting(file: TextFile) -> None:
+    """Refuse deep nesting in a first pass, because composing the nodes would overflow the stack."""
     depth = 0
     for event in yaml.parse(file.text, _Loader):
         if isinstance(event, yaml.CollectionStartEvent):
@@ -128,7 +131,6 @@ def _check_nesting(file: TextFile) -> None:
 
 
 def _syntax_error(file: TextFile, error: Exception) -> Refused:
-    """Explain an error of PyYAML by its most likely cause."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         cause = "it has control characters, which YAML does not allow"
@@ -138,33 +140,35 @@ def _syntax_error(file: TextFile, error: Exception) -> Refused:
 
     lines = file.text.split("\n")
     number = min(mark.line + 1, len(lines))
-    line = lines[number - 1]
-    indent = line.removesuffix(line.lstrip())
-
-    # Remove what PyYAML quotes from the file, because it could be a password.
-    problem = re.sub(r" ?(['\"]).{2,}\1", "", str(getattr(error, "problem", "")))
-    is_at_line_start = not line[: mark.column].strip()
-    lacks_comma = "','" in str(error)
-
-    if _TEMPLATE.search(line):
-        cause = "it is a template that was not filled in"
-        advice = "give the chart's folder, or the rendered file"
-    elif "\t" in indent:
-        cause = "the line is indented with a tab, and YAML allows only spaces"
-        advice = "indent it with spaces"
-    elif is_at_line_start and "expected" in problem and not lacks_comma:
-        cause = "the indentation does not match the lines above"
-        advice = "give the keys of one group the same indentation"
-    else:
-        cause = f"it is not valid YAML: {problem}"
-        advice = "correct this line or the one above; special characters need quotes"
+    cause, advice = _likely_cause(error, lines[number - 1], mark.column)
     return Refused(f"read {file.at(number)}", cause, advice)
 
 
-def pasting_mistake(file: TextFile, line: int) -> Refused | None:
+def _likely_cause(error: Exception, line: str, column: int) -> tuple[str, str]:
+    """Return the cause of a syntax error in this line, and the advice."""
+    if _TEMPLATE.search(line):
+        cause = "it is a template that was not filled in"
+        return cause, "give the chart's folder, or the rendered file"
+    if "\t" in line.removesuffix(line.lstrip()):
+        cause = "the line is indented with a tab, and YAML allows only spaces"
+        return cause, "indent it with spaces"
+
+    # Remove what PyYAML quotes from the file, because it could be a password.
+    problem = _QUOTED_TEXT.sub("", str(getattr(error, "problem", "")))
+
+    # "did not find expected key" points to the indentation, but "expected ',' or ']'" does not.
+    is_at_line_start = not line[:column].strip()
+    if is_at_line_start and "expected" in problem and "','" not in str(error):
+        cause = "the indentation does not match the lines above"
+        return cause, "give the keys of one group the same indentation"
+    advice = "correct this line or the one above; special characters need quotes"
+    return f"it is not valid YAML: {problem}", advice
+
+
+def pasting_mistake(file: TextFile, line_number: int) -> Refused | None:
     """Return an error if this line or the one above shows that it was pasted from a web page."""
     lines = file.text.split("\n")
-    for number in (line, line - 1):
+    for number in (line_number, line_number - 1):
         if not 1 <= number <= len(lines):
             continue
         failure = f"read {file.at(number)}"

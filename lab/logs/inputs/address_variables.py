@@ -14,7 +14,7 @@ from lab.core.formatting import join_with_and
 from lab.logs.deployment import OutputKind
 from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text, mistake
-from lab.logs.formats.urls import Url
+from lab.logs.formats.urls import Url, kind_of_path
 from lab.logs.inputs.variables import ContainerVariables
 
 VARIABLE = re.compile(
@@ -111,7 +111,7 @@ def _part_of_url(match: re.Match[str]) -> _UrlPart | None:
 def _kind_by_path(match: re.Match[str]) -> OutputKind | None:
     """Return the kind of server that a path after a variable shows, as in `${A}/_bulk`."""
     rest_of_url = _PORT_AND_PATH.match(match.string, match.end())
-    return Url(host="", path=rest_of_url["path"]).kind_by_path if rest_of_url else None
+    return kind_of_path(rest_of_url["path"]) if rest_of_url else None
 
 
 def variable_for_server(

@@ -16,7 +16,7 @@ from lab.logs.formats import http, kafka
 from lab.logs.formats.reader import TLS_PATH, Reader, Surroundings
 from lab.logs.formats.settings import Settings
 from lab.logs.formats.text import Text, mistake
-from lab.logs.formats.urls import Url, parse_url, urls_in
+from lab.logs.formats.urls import Url, kind_of_path, parse_url, urls_in
 from lab.logs.inputs import address_variables
 from lab.logs.inputs.address_variables import AddressVariable
 from lab.logs.inputs.ca_files import find_ca_files
@@ -206,7 +206,7 @@ def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
                 url = parse_url(text)
             except Refused:  # This also skips the addresses on which the program listens.
                 continue
-            if kind := url.kind_by_path or kind_of_block or url.kind:
+            if kind := kind_of_path(url.path) or kind_of_block or url.kind:
                 yield _Destination(text, url, kind)
 
 

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from lab.logs.deployment import ShipperInput
-from lab.logs.formats.pod_expressions import expression_test
+from lab.logs.formats.pod_expressions import parse_expression
 from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.text import TextFile
 from lab.logs.formats.vrl_aborts import script_keeps
@@ -360,7 +360,7 @@ WORDS = (
 @given(st.lists(st.sampled_from(WORDS), max_size=20).map(" ".join))
 def test_parsers_never_crash_on_random_input(text):
     selected(alloy(by_service(f"{POD}_label_a")).replace("rule {", f"rule {{ {text}", 1))
-    assert expression_test(text).holds(WriterPods()) in (True, False, None)
+    assert parse_expression(text).holds(WriterPods()) in (True, False, None)
     assert script_keeps(text).holds(WriterPods()) in (True, False, None)
 
 

@@ -132,7 +132,7 @@ def _move_queue(scope: EditScope, queue: Setting, storage: Storage) -> list[Edit
     data_folder = scope.config.settings.state_folders[0]
     if storage.is_durable_enough(data_folder):
         return []
-    if root.syntax.reader.options(*DATA_OPTIONS):
+    if root.syntax.reader.argument_values(*DATA_OPTIONS):
         return [AddArgument(f"--path.data={storage.folder}")]  # Filebeat obeys the last one.
     return [*root["path"]["data"].set(storage.folder)]
 

@@ -86,7 +86,7 @@ def _filebeat_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     root = config.root
     data_folder = config.settings.state_folders[0]  # Filebeat's `path.data` always comes first.
     if _is_shared(config, data_folder):
-        if root.syntax.reader.options(*DATA_OPTIONS):
+        if root.syntax.reader.argument_values(*DATA_OPTIONS):
             raise Refused(
                 f"give each copy of {config.container.draft.label} its own state",
                 f"the option --path.data names {data_folder}, "

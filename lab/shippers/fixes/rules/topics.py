@@ -98,7 +98,7 @@ def _collector_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]
 
 
 def _filebeat_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
-    overrides = config.root.syntax.reader.options("-E")
+    overrides = config.root.syntax.reader.argument_values("-E")
     if any(option.startswith("output.kafka.topic") for option in overrides):
         raise _refusal(config, "the option -E sets the topic", "set it in the config file")
 
