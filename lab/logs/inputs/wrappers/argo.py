@@ -2,11 +2,12 @@
 
 An Application has one or more *sources*, each a chart or a folder in git. The lab renders the
 shipper's chart, and reads the folders from the working copy. Where it cannot do what Argo CD would,
-it asks for the output of `argocd`.
+it asks for the output of `argocd`. The `Renderer` runs Helm, and holds the user's options.
 """
 
 import re
 from pathlib import Path
+from typing import Any
 
 from lab.core.errors import Refused
 from lab.logs.deployment import Object
@@ -15,13 +16,14 @@ from lab.logs.inputs import manifests
 from lab.logs.inputs.credentials import without_login
 from lab.logs.inputs.manifests import read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
-from lab.logs.inputs.release import Origin, Release, WrappedValues, inline_values, is_local
+from lab.logs.inputs.release import Origin, Release, WrappedValues, inline_values
 from lab.logs.inputs.wrappers.argo_models import Application, Helm, Parameter, Source
 from lab.logs.inputs.wrappers.candidates import Candidate
-from lab.logs.inputs.wrappers.kustomization import patched, render_kustomization
+from lab.logs.inputs.wrappers.kustomization import apply_changes, render_kustomization
 from lab.logs.inputs.wrappers.renderer import Renderer
+from lab.logs.inputs.wrappers.repository import is_chart_folder
 
-_APPLIED_OPTIONS = (
+_KUSTOMIZE_OPTIONS = (
     "patches",
     "images",
     "namePrefix",
@@ -29,7 +31,7 @@ _APPLIED_OPTIONS = (
     "namespace",
     "commonAnnotations",
 )
-_IGNORED_OPTIONS = ("version", "commonLabels", "replicas", "recurse")
+_OTHER_ACCEPTED_OPTIONS = ("version", "commonLabels", "replicas", "recurse")
 """These options of a source are accepted, but are not passed on to kustomize."""
 
 
@@ -39,11 +41,12 @@ def is_application(item: Object) -> bool:
     return is_of_argo and item.get("kind") in ("Application", "ApplicationSet")
 
 
-def candidate(item: Object) -> Candidate[Object]:
+def as_candidate(item: Object) -> Candidate[Object]:
     """Return an Application with its name and its chart, by which --release can select it."""
     sources = sections(section(item, "spec").get("sources")) or [section(item, "spec", "source")]
-    charts = [source.get(key) for key in ("chart", "path") for source in sources]
-    chart = next(filter(None, charts), "")
+    charts = [source["chart"] for source in sources if source.get("chart")]
+    paths = [source["path"] for source in sources if source.get("path")]
+    chart = (charts or paths or [""])[0]
     return Candidate(str(section(item, "metadata").get("name")), str(chart), item)
 
 
@@ -71,6 +74,7 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
         else:
             files += _read_folder(application, source, renderer)
 
+    # The user's --namespace wins over the Application's, and that over the release's.
     destination = application.spec.destination
     renderer.namespace = (
         renderer.user_input.namespace or destination.namespace or renderer.namespace
@@ -83,7 +87,7 @@ def _sources_with_objects(application: Application) -> list[Source]:
     if any(source.plugin is not None for source in sources):
         raise application.refusal("it is rendered by a plugin, which the lab does not run")
 
-    sources = [source for source in sources if source.has_objects]
+    sources = [source for source in sources if source.produces_manifests]
     if not sources:
         raise application.refusal("it has no source with a chart or a path")
     return sources
@@ -96,11 +100,11 @@ def _local_folder(source: Source, renderer: Renderer) -> Path | None:
 
 
 def _has_chart(source: Source, renderer: Renderer) -> bool:
-    if source.names_chart:
+    if source.is_chart:
         return True
     # A folder that the working copy lacks is taken for the chart that the user gives.
     folder = _local_folder(source, renderer)
-    return is_local(str(folder)) if folder else bool(renderer.user_chart)
+    return is_chart_folder(folder) if folder else bool(renderer.user_chart)
 
 
 def _choose_chart(
@@ -151,14 +155,14 @@ class _ChartSource:
         elif source.is_oci:
             release.chart = source.repo_url
             release.version = source.target_revision
-        elif self._folder and is_local(str(self._folder)):
+        elif self._folder and is_chart_folder(self._folder):
             release.chart = str(self._folder)
-        elif not self._renderer.user_chart:
+        elif not self._renderer.user_chart:  # The renderer would fill that chart in.
             cause = f"its source is {source.location}, and this working copy has no chart there"
             raise self._renderer.missing_chart(release.label, cause)
 
     def _add_values_files(self, release: Release) -> None:
-        for name in map(self._application.expand, self._helm.value_files):
+        for name in map(self._application.expand_variables, self._helm.value_files):
             if "://" in name or "*" in name:
                 raise self._application.refusal(
                     f"the lab does not read the values file {without_login(name)}, "
@@ -180,14 +184,17 @@ class _ChartSource:
 
         if self._helm.values_object is None and self._helm.values:
             origin = Origin("Application", name, (*path, "helm", "values"))
-            return WrappedValues("", f"the values of {label}", self._helm.values, origin)
+            return WrappedValues(
+                path="", label=f"the values of {label}", text=self._helm.values, origin=origin
+            )
         origin = Origin("Application", name, (*path, "helm", "valuesObject"))
         return inline_values(self._helm.values_object or {}, label, origin)
 
     def _read_file(self, name: str, release: Release) -> TextFile | None:
         """Read a file of the chart, if it exists. `$REF/PATH` and `/PATH` start at the git root."""
         if name.startswith(("$", "/")):
-            path = self._renderer.repository.find_path(name.partition("/")[2])
+            _, _, path_from_root = name.partition("/")
+            path = self._renderer.repository.find_path(path_from_root)
         elif self._folder and not self._source.is_oci:
             path = self._folder / name
         else:
@@ -201,7 +208,7 @@ class _ChartSource:
 def _as_setting(parameter: Parameter, application: Application) -> tuple[str, str]:
     """Return a parameter as an option of Helm, such as ("--set", "image.tag=4.0")."""
     if isinstance(parameter.value, str):
-        value = application.expand(parameter.value)
+        value = application.expand_variables(parameter.value)
     else:
         value = str(parameter.value).lower()
 
@@ -220,22 +227,30 @@ def _read_folder(application: Application, source: Source, renderer: Renderer) -
         cause = f"its source is {source.location}, and this working copy has no such folder"
         raise application.refusal(cause)
 
+    options = _kustomize_options(application, source)
+    renderer.notes.append(f"The objects of {application.label} are read from {shown_path(folder)}.")
+    if not manifests.kustomization_file(folder):
+        return _read_manifests(folder, pattern="**/*" if source.directory.get("recurse") else "*")
+
+    rendered = render_kustomization(folder, shown_path(folder), renderer)
+    label = f"the kustomize options of {application.label}"
+    return [apply_changes(rendered, options, label, renderer)]
+
+
+def _kustomize_options(application: Application, source: Source) -> dict[str, Any]:
+    """Return a source's options as fields of a kustomization, and refuse unsupported ones."""
     options = {}
     for key, value in (source.kustomize | source.directory).items():
-        if value and key in _APPLIED_OPTIONS:
+        if value and key in _KUSTOMIZE_OPTIONS:
             options[key] = value
-        elif value and key not in _IGNORED_OPTIONS:
+        elif value and key not in _OTHER_ACCEPTED_OPTIONS:
             raise application.refusal(f"the lab does not apply the option {key} of its source")
-    renderer.notes.append(f"The objects of {application.label} are read from {shown_path(folder)}.")
+    options["images"] = [_image_change(str(image)) for image in listed(options.get("images"))]
+    return options
 
-    if manifests.kustomization_file(folder):
-        options["images"] = [_image_change(str(image)) for image in listed(options.get("images"))]
-        rendered = render_kustomization(folder, shown_path(folder), renderer)
-        label = f"the kustomize options of {application.label}"
-        return [patched(rendered, options, label, renderer)]
 
+def _read_manifests(folder: Path, pattern: str) -> list[TextFile]:
     files = []
-    pattern = "**/*" if source.directory.get("recurse") else "*"
     for path in sorted(folder.glob(pattern)):
         if path.suffix.lower() in manifests.YAML_SUFFIXES and path.is_file():
             file = read_text_file(path, shown_path(path))

@@ -37,7 +37,7 @@ class Helm(Fields):
     namespace: str = ""
     value_files: list[str] = []
     ignore_missing_value_files: bool = False
-    values: str = ""
+    values: str = ""  # This is YAML text, which counts only without `values_object`.
     values_object: dict[str, Any] | None = None
     parameters: list[Parameter] = []
     file_parameters: list[_FileParameter] = []
@@ -54,19 +54,20 @@ class Source(Fields):
     helm: Helm | None = None
     kustomize: dict[str, Any] = {}
     directory: dict[str, Any] = {}
-    plugin: dict[str, Any] | None = None
+    plugin: dict[str, Any] | None = None  # Even an empty mapping selects a plugin.
 
     @property
     def is_oci(self) -> bool:
         return self.repo_url.startswith("oci://")
 
     @property
-    def names_chart(self) -> bool:
+    def is_chart(self) -> bool:
+        """Return whether the fields alone show a chart. A plain `path` may lead to one too."""
         return bool(self.chart or self.helm or self.is_oci)
 
     @property
-    def has_objects(self) -> bool:
-        return bool(self.path) or self.names_chart
+    def produces_manifests(self) -> bool:
+        return bool(self.path) or self.is_chart
 
     @property
     def location(self) -> str:
@@ -98,7 +99,9 @@ class Application(Fields):
         command = f"argocd app manifests {self.metadata.name} | lab shipper test -"
         return Refused(f"use {self.label}", cause, f"let Argo CD render it: {command}")
 
-    def expand(self, text: str) -> str:
+    def expand_variables(self, text: str) -> str:
         """Replace $ARGOCD_APP_NAME and $ARGOCD_APP_NAMESPACE, which may also have braces."""
         values = {"NAME": self.metadata.name, "NAMESPACE": self.spec.destination.namespace}
-        return re.sub(r"\$\{?ARGOCD_APP_(NAMESPACE|NAME)\b\}?", lambda name: values[name[1]], text)
+        return re.sub(
+            r"\$\{?ARGOCD_APP_(NAMESPACE|NAME)\b\}?", lambda match: values[match[1]], text
+        )

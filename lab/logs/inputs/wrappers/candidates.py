@@ -34,44 +34,55 @@ class Candidate(Generic[T]):
 
 
 def choose_shipper(
-    candidates: Sequence[Candidate[T]], source: ShipperInput, wrapper: str, given_chart: str
+    candidates: Sequence[Candidate[T]], options: ShipperInput, wrapper_label: str, user_chart: str
 ) -> Candidate[T]:
     """Return the shipper's release.
 
-    --release narrows the candidates by their names, or else by their charts. If several are left,
-    the only one with the user's chart wins, or else the only one that is named like a shipper.
+    --release narrows the candidates. If several are left, the only one with `user_chart` wins (a
+    chart that the user gives in place of the wrapper's), or else the only one named like a shipper.
 
-    Args:
-        candidates: all releases of the wrapper.
-        source: the user's options.
-        wrapper: the wrapper's name in messages.
-        given_chart: the chart that the user gives in place of the wrapper's own, or "".
+    Raises:
+        UnknownRelease: no release matches --release.
+        Refused: the wrapper has no release, or the choice is unclear.
     """
-    failure = f"use {wrapper}"
+    failure = f"use {wrapper_label}"
     if not candidates:
         raise Refused(failure, "it installs no release", "give the file that installs the shipper")
 
-    names = list(dict.fromkeys(candidate.name for candidate in candidates))
-    if source.release:
-        by_name = [candidate for candidate in candidates if candidate.name == source.release]
-        candidates = by_name or _of_chart(candidates, source.release)
-    if not candidates:
-        likely = next(filter(shipper_title, names), names[0])
-        cause = f"{wrapper} has only {_list_names(names)}"
-        raise UnknownRelease(f"find the release {source.release}", cause, f"--release {likely}")
-
-    shippers = _named_like_shippers(candidates, source.program)
-    of_chart = _of_chart(candidates, charts.chart_name(given_chart)) if given_chart else []
-    for group in (candidates, of_chart, shippers):
+    remaining = _narrow_by_release(candidates, options.release, wrapper_label)
+    named_like_shippers = _named_like_shippers(remaining, options.program)
+    of_user_chart = _of_chart(remaining, charts.chart_name(user_chart)) if user_chart else []
+    for group in (remaining, of_user_chart, named_like_shippers):
         if len(group) == 1:
             return group[0]
 
-    if source.release or len(names) == 1:
-        cause = f"it has {len(candidates)} releases named {candidates[0].name}"
+    names = _distinct_names(remaining)
+    if options.release or len(names) == 1:  # Another --release would not help.
+        cause = f"it has {len(remaining)} releases named {names[0]}"
         raise Refused(failure, cause, "give a file or a folder that has only one of them")
-    example = (of_chart or shippers or candidates)[0]
-    advice = f"select one, for example: --release {example.name}"
+    most_likely = (of_user_chart or named_like_shippers or remaining)[0]
+    advice = f"select one, for example: --release {most_likely.name}"
     raise Refused(failure, f"it has several releases: {_list_names(names)}", advice)
+
+
+def _narrow_by_release(
+    candidates: Sequence[Candidate[T]], release: str, wrapper_label: str
+) -> Sequence[Candidate[T]]:
+    """Return the candidates whose name is that of --release, or else whose chart has that name."""
+    if not release:
+        return candidates
+    by_name = [candidate for candidate in candidates if candidate.name == release]
+    if matches := by_name or _of_chart(candidates, release):
+        return matches
+
+    names = _distinct_names(candidates)
+    most_likely = next((name for name in names if shipper_title(name)), names[0])
+    cause = f"{wrapper_label} has only {_list_names(names)}"
+    raise UnknownRelease(f"find the release {release}", cause, f"--release {most_likely}")
+
+
+def _distinct_names(candidates: Sequence[Candidate[T]]) -> list[str]:
+    return list(dict.fromkeys(candidate.name for candidate in candidates))
 
 
 def _of_chart(candidates: Sequence[Candidate[T]], chart_name: str) -> list[Candidate[T]]:
@@ -81,22 +92,23 @@ def _of_chart(candidates: Sequence[Candidate[T]], chart_name: str) -> list[Candi
 def _named_like_shippers(candidates: Sequence[Candidate[T]], program: str) -> list[Candidate[T]]:
     """Return the releases that are named like the user's --program, or like any known shipper.
 
-    Programs whose configs the lab can parse come first, unless the user asks for another kind.
+    A shipper is *supported* if the lab can parse its config. These are preferred, unless the user
+    asks for an unsupported one, as with `--program other`.
     """
-    prefers_other = is_other_program(program)
-    formats = [format_named(program)] if program and not prefers_other else FORMATS.values()
+    prefers_unsupported = is_other_program(program)
+    formats = [format_named(program)] if program and not prefers_unsupported else FORMATS.values()
 
-    parsed = []
-    unparsed = []
+    supported = []
+    unsupported = []
     for candidate in candidates:
         names = f"{candidate.name} {candidate.chart_name}"
         if any(known.program_pattern.search(names) for known in formats):
-            parsed.append(candidate)
+            supported.append(candidate)
         if other_program_title(names):
-            unparsed.append(candidate)
-    if prefers_other:
-        return unparsed or parsed
-    return parsed or unparsed
+            unsupported.append(candidate)
+    if prefers_unsupported:
+        return unsupported or supported
+    return supported or unsupported
 
 
 def _list_names(names: list[str]) -> str:

@@ -19,7 +19,7 @@ from lab.logs.inputs.credentials import CREDENTIAL_NAME, possible_secrets
 from lab.logs.inputs.manifests import YAML_SUFFIXES
 from lab.logs.inputs.release import Origin, Release, WrappedValues
 from lab.logs.inputs.wrappers.fields import Fields
-from lab.logs.inputs.wrappers.flux_variables import substitute
+from lab.logs.inputs.wrappers.flux_variables import substitute_variables
 from lab.logs.inputs.wrappers.renderer import Renderer
 from lab.logs.inputs.wrappers.repository import ObjectInFile
 
@@ -41,8 +41,8 @@ class ValuesReference(Fields):
         return f"the {self.kind} {self.name}"
 
 
-@dataclass(frozen=True, slots=True)
-class ValuesFrom:
+@dataclass(slots=True)
+class ValuesLoader:
     """Adds referenced values to `release`. `owner` is the HelmRelease, which is in `namespace`."""
 
     release: Release
@@ -51,7 +51,11 @@ class ValuesFrom:
     renderer: Renderer
 
     def add(self, reference: ValuesReference) -> None:
-        """Add the values of one entry, and tell the user where they come from."""
+        """Add the values of one entry, and tell the user where they come from.
+
+        If they cannot be read, a password is invented, and a missing optional object is left out.
+        Anything else is refused.
+        """
         repository = self.renderer.repository
         found = repository.find_object(reference.kind, reference.name, self.namespace)
         text = _referenced_text(found.item, reference) if found else None
@@ -59,7 +63,7 @@ class ValuesFrom:
         if found and text is not None:
             self._add_text(reference, text)
             note = f"The values of {reference.label} are read from {found.file}."
-        elif CREDENTIAL_NAME.search(reference.target_path):
+        elif CREDENTIAL_NAME.search(reference.target_path):  # The lab's servers take any password.
             target = reference.target_path
             self.release.settings.append(("--set-string", f"{target}={_STAND_IN_PASSWORD}"))
             note = f"The value {target} from {reference.label} gets a password of the lab."
@@ -73,31 +77,43 @@ class ValuesFrom:
 
         self.renderer.notes.append(note)
         if found:
-            repository.used.append(found.item)
+            repository.consumed_as_values.append(found.item)
 
     def _add_text(self, reference: ValuesReference, text: str) -> None:
-        """Add a text as a values file, or as a single value if the reference has a target path."""
         if reference.kind == "ConfigMap":
-            text = substitute(text, self.owner, self.renderer)
+            text = substitute_variables(text, self.renderer, owner=self.owner)
+        if reference.target_path:
+            self._add_single_value(reference, text)
+        else:
+            self._add_values_file(reference, text)
 
-        target = reference.target_path
+    def _add_values_file(self, reference: ValuesReference, text: str) -> None:
+        label = f"{reference.values_key} in {reference.label}"
         origin = Origin(reference.kind, reference.name, ("data", reference.values_key))
-        values = WrappedValues("", f"{reference.values_key} in {reference.label}", text, origin)
+        file = WrappedValues(path="", label=label, text=text, origin=origin)
         if reference.kind == "Secret":
-            content = [text] if target else yaml_config(values)
-            self.renderer.secrets |= possible_secrets(content)
-            self.release.secrets |= self.renderer.secrets
+            self._hide_in_messages(yaml_config(file))
+        self.release.values.append(file)
+
+    def _add_single_value(self, reference: ValuesReference, text: str) -> None:
+        if reference.kind == "Secret":
+            self._hide_in_messages([text])
 
         is_quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "'\""
-        if not target:
-            self.release.values.append(values)
-        elif is_quoted:
-            self.release.settings.append(("--set-string", f"{target}={text[1:-1]}"))
+        if is_quoted:
+            self.release.settings.append(("--set-string", f"{reference.target_path}={text[1:-1]}"))
         else:
-            self.release.settings.append(("--set", f"{target}={text}"))
+            self.release.settings.append(("--set", f"{reference.target_path}={text}"))
+
+    def _hide_in_messages(self, content: object) -> None:
+        self.renderer.secrets |= possible_secrets(content)
+        self.release.secrets |= self.renderer.secrets  # An error of Helm may quote any of them.
 
     def _unreadable_error(self, reference: ValuesReference, found: ObjectInFile | None) -> Refused:
-        """Say why values cannot be read, and name a command that supplies them."""
+        """Say why values cannot be read, and name a command that supplies them.
+
+        An example is `lab shipper test release.yaml -f <(kubectl get secret kafka -o yaml)`.
+        """
         kubectl = f"kubectl --namespace {self.namespace}" if self.namespace else "kubectl"
         command = f"{kubectl} get {reference.kind.lower()} {reference.name} -o yaml"
         if found is None:
@@ -109,11 +125,11 @@ class ValuesFrom:
         else:
             reason = f"it has no usable key {reference.values_key} in {found.file}"
 
-        arguments = self.renderer.wrapper_path
+        original_arguments = self.renderer.wrapper_path
         if self.renderer.user_chart:
-            arguments = f"{self.renderer.user_input.path} -f {self.renderer.wrapper_path}"
+            original_arguments = f"{self.renderer.user_input.path} -f {original_arguments}"
         cause = f"it takes values from {reference.label}, and {reason}"
-        advice = f"lab shipper test {arguments} -f <({command})"
+        advice = f"lab shipper test {original_arguments} -f <({command})"
         return Refused(f"use {self.release.label}", cause, advice)
 
 

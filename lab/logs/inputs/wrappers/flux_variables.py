@@ -14,7 +14,7 @@ from lab.logs.inputs.wrappers.renderer import Renderer
 _VARIABLE = re.compile(r"\$(?P<escaped>\$\{)|\$\{(?P<name>\w+):?=(?P<default>[^}]*)\}")
 
 
-def substitute(tree: Any, owner: Object, renderer: Renderer) -> Any:
+def substitute_variables(tree: Any, renderer: Renderer, *, owner: Object) -> Any:
     """Return a tree with all its strings substituted, unless the object `owner` forbids that."""
     annotations = section(owner, "metadata", "annotations")
     if annotations.get("kustomize.toolkit.fluxcd.io/substitute") == "disabled":
@@ -30,7 +30,9 @@ def substitute(tree: Any, owner: Object, renderer: Renderer) -> Any:
         return match["default"]
 
     if isinstance(tree, dict):
-        return {key: substitute(value, owner, renderer) for key, value in tree.items()}
+        return {
+            key: substitute_variables(value, renderer, owner=owner) for key, value in tree.items()
+        }
     if isinstance(tree, list):
-        return [substitute(value, owner, renderer) for value in tree]
+        return [substitute_variables(value, renderer, owner=owner) for value in tree]
     return _VARIABLE.sub(replacement, tree) if isinstance(tree, str) else tree

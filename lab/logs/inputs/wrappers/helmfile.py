@@ -48,7 +48,7 @@ class _Setting(Fields):
     file: str = ""
 
 
-class _Release(Fields):
+class _ReleaseSpec(Fields):
     name: str
     chart: str
     version: str = ""
@@ -72,12 +72,14 @@ class _State(Fields):
     missing_file_handler: str = "Error"
     environment_values: dict[str, Any] = Field({}, alias="renderedvalues")
 
-    def installs(self, release: dict[str, Any]) -> bool:
+    def installs(self, raw_release: dict[str, Any]) -> bool:
         """Return whether a release is enabled. A `condition` such as logs.enabled must be true."""
-        if release.get("installed") is False:
+        if raw_release.get("installed") is False:
             return False
-        *parents, key = str(release.get("condition") or "").split(".")
-        return not key or section(self.environment_values, *parents).get(key) is True
+        *parents, key = str(raw_release.get("condition") or "").split(".")
+        if not key:  # There is no condition.
+            return True
+        return section(self.environment_values, *parents).get(key) is True
 
 
 class _StateFile(NamedTuple):
@@ -85,6 +87,13 @@ class _StateFile(NamedTuple):
 
     folder: Path
     state: _State
+
+
+class _ListedRelease(NamedTuple):
+    """Holds a release before validation, so that a mistake in another release does no harm."""
+
+    state_file: _StateFile
+    raw: dict[str, Any]
 
 
 def is_helmfile(file: TextFile) -> bool:
@@ -103,32 +112,35 @@ def render_helmfile(path: Path, file: TextFile | None, renderer: Renderer) -> Te
         state_files = [_StateFile(path.parent, _read_state(file))]
 
     candidates = []
-    for folder, state in state_files:
-        for entry in filter(state.installs, state.releases):
-            content = (folder, state, entry)
-            candidates.append(Candidate(str(entry.get("name")), str(entry.get("chart")), content))
+    for state_file in state_files:
+        for raw in filter(state_file.state.installs, state_file.state.releases):
+            content = _ListedRelease(state_file, raw)
+            candidates.append(Candidate(str(raw.get("name")), str(raw.get("chart")), content))
     chosen = renderer.choose(candidates)
-    folder, state, entry = chosen.content
+    return renderer.render_shipper(_build_release(chosen, path, renderer))
 
+
+def _build_release(chosen: Candidate[_ListedRelease], path: Path, renderer: Renderer) -> Release:
+    state_file, raw = chosen.content
     label = f"the release {chosen.name} in {renderer.wrapper_path}"
     command = f"helmfile --file {shown_path(path)} --selector name={chosen.name} template"
     advice = f"let helmfile render it: {command} | lab shipper test -"
     for field in _UNSUPPORTED_FIELDS:
-        if entry.get(field):
+        if raw.get(field):
             raise Refused(f"use {label}", f"the lab does not apply its {field}", advice)
 
-    written = _Release.read(entry, label)
-    namespace = written.namespace or state.namespace
-    release = Release(label, written.chart, written.name, namespace, advice=renderer.chart_advice)
-    _set_chart(release, written, state, folder)
-    if Path(release.chart).is_absolute() and not release.is_local and not renderer.user_chart:
-        cause = f"{written.chart} is not a chart"
+    spec = _ReleaseSpec.read(raw, label)
+    release = renderer.new_release(label, spec.name, spec.namespace or state_file.state.namespace)
+    _set_chart(release, spec, state_file)
+    is_path_without_chart = Path(release.chart).is_absolute() and not release.is_local
+    if is_path_without_chart and not renderer.user_chart:
+        cause = f"{spec.chart} is not a chart"
         raise Refused(f"use {label}", cause, f"correct the path, or {advice}")
 
-    _add_values(release, written, state, folder, renderer)
-    _add_settings(release, "--set", written.settings, folder)
-    _add_settings(release, "--set-string", written.set_string, folder)
-    return renderer.render_shipper(release)
+    _add_values(release, spec, state_file, renderer)
+    _add_settings(release, "--set", spec.settings, state_file.folder)
+    _add_settings(release, "--set-string", spec.set_string, state_file.folder)
+    return release
 
 
 def _needs_helmfile(file: TextFile) -> bool:
@@ -138,17 +150,16 @@ def _needs_helmfile(file: TextFile) -> bool:
 
 def _read_state(file: TextFile) -> _State:
     """Read a plain helmfile. Later documents replace fields, but their repositories add up."""
-    fields = {}
+    fields: dict[str, Any] = {}
     repositories = []
     for document in yaml_documents(file):
         part = _State.read(document, file.label)
-        fields.update({name: getattr(part, name) for name in part.model_fields_set})
+        fields |= {name: value for name, value in part if name in part.model_fields_set}
         repositories += part.repositories
     return _State().model_copy(update=fields | {"repositories": repositories})
 
 
 def _run_helmfile_build(path: Path, renderer: Renderer) -> list[_StateFile]:
-    """Let helmfile fill in templates and environments."""
     name = shown_path(path)
     program = shell.which("helmfile")
     if program is None:
@@ -185,20 +196,22 @@ def _parse_build_output(output: str, label: str) -> list[_StateFile]:
     state_files = []
     for document in re.split(r"(?m)^---\n#  Source: ", output)[1:]:
         source = document.partition("\n")[0]
-        state = _read_state(TextFile("", label, document.removeprefix(source)))
+        state = _read_state(TextFile.in_memory(label, document.removeprefix(source)))
         state_files.append(_StateFile(Path(source).absolute().parent, state))
     return state_files
 
 
-def _set_chart(release: Release, written: _Release, state: _State, folder: Path) -> None:
+def _set_chart(release: Release, spec: _ReleaseSpec, state_file: _StateFile) -> None:
     """Resolve a chart that is written as a path or as REPO/NAME."""
-    prefix, _, name = written.chart.partition("/")
+    folder, state = state_file
+    prefix, _, name = spec.chart.partition("/")
     repository = next((known for known in state.repositories if known.name == prefix), None)
-    if written.chart.startswith((".", "/")) or (not repository and exists(folder / written.chart)):
-        release.chart = str(folder / written.chart)
+    if spec.chart.startswith((".", "/")) or (not repository and exists(folder / spec.chart)):
+        release.chart = str(folder / spec.chart)
         return
 
-    release.version = written.version
+    release.chart = spec.chart
+    release.version = spec.version
     if repository and repository.oci:
         release.set_repository("oci://" + repository.url.removeprefix("oci://"), name)
     elif repository:
@@ -206,17 +219,18 @@ def _set_chart(release: Release, written: _Release, state: _State, folder: Path)
 
 
 def _add_values(
-    release: Release, written: _Release, state: _State, folder: Path, renderer: Renderer
+    release: Release, spec: _ReleaseSpec, state_file: _StateFile, renderer: Renderer
 ) -> None:
-    handler = written.missing_file_handler or state.missing_file_handler
+    folder, state = state_file
+    missing_file_policy = spec.missing_file_handler or state.missing_file_handler
     # A release without values gets an empty mapping, to which `lab shipper fix` can add some.
-    for index, entry in enumerate(written.values or [{}]):
+    for index, entry in enumerate(spec.values or [{}]):
         if isinstance(entry, dict):
-            origin = Origin("helmfile", written.name, ("values", index))
+            origin = Origin("helmfile", spec.name, ("values", index))
             release.values.append(inline_values(entry, release.label, origin))
         elif paths := _matching_files(folder, entry):
             release.values += [read_text_file(path, shown_path(path)) for path in paths]
-        elif handler == "Error":
+        elif missing_file_policy == "Error":
             cause = f"its values file {without_login(entry)} does not exist"
             raise Refused(f"use {release.label}", cause, "correct the path")
         else:

@@ -23,7 +23,7 @@ from lab.logs.inputs.wrappers.renderer import Renderer
 
 _BASE_FIELDS = ("resources", "bases", "components", "generators", "transformers")
 _ERROR_CHARACTERS_MAX = 400
-_START_OF_QUOTE = re.compile(r"map\[|[\[{`]|(?<=literal source)|(?<=utf8 bytes)")
+_START_OF_CONTENT = re.compile(r"map\[|[\[{`]|(?<=literal source)|(?<=utf8 bytes)")
 """From here on, an error of kustomize quotes an object, a patch or the literal of a Secret."""
 
 
@@ -55,25 +55,28 @@ def refers_to(kustomization: Path, path: Path) -> bool:
     return path.resolve() in map(Path.resolve, referenced)
 
 
-def patched(file: TextFile, changes: Tree, label: str, renderer: Renderer) -> TextFile:
+def apply_changes(file: TextFile, changes: Tree, label: str, renderer: Renderer) -> TextFile:
     """Return rendered objects after changes of a kustomization, such as `patches` and `images`."""
     if not any(changes.values()):
         return file
 
-    # Flux's older API versions write these patches as objects, and kustomize takes them as text.
+    tree = {key: value for key, value in changes.items() if not key.startswith("patches")}
+    tree |= {"resources": ["objects.yaml"], "patches": _all_patches(changes)}
+    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as temporary:
+        Path(temporary, "objects.yaml").write_text(file.text, encoding="utf-8")
+        Path(temporary, "kustomization.yaml").write_text(json.dumps(tree))
+        output = _kustomize(Path(temporary), label, "correct the patches", renderer)
+    return TextFile.in_memory(file.label, output.text)
+
+
+def _all_patches(changes: Tree) -> list[Tree]:
+    # Flux's older API versions write patches as objects, and kustomize takes them as text.
     patches = sections(changes.get("patches"))
     for patch in listed(changes.get("patchesStrategicMerge")):
         patches.append({"patch": json.dumps(patch)})
     for entry in sections(changes.get("patchesJson6902")):
         patches.append(entry | {"patch": json.dumps(entry.get("patch"))})
-
-    tree = {key: value for key, value in changes.items() if not key.startswith("patches")}
-    tree |= {"resources": ["objects.yaml"], "patches": patches}
-    with tempfile.TemporaryDirectory(prefix="cascade-lab-") as temporary:
-        Path(temporary, "objects.yaml").write_text(file.text, encoding="utf-8")
-        Path(temporary, "kustomization.yaml").write_text(json.dumps(tree))
-        output = _kustomize(Path(temporary), label, "correct the patches", renderer)
-    return TextFile("", file.label, output.text)
+    return patches
 
 
 def _kustomize(
@@ -84,14 +87,18 @@ def _kustomize(
     unrestricted = "--load-restrictor=LoadRestrictionsNone"
     argv = [str(renderer.find_kubectl()), "kustomize", unrestricted, str(folder)]
     result = shell.run_unchecked(argv, timeout_s=manifests.RENDER_TIMEOUT_S)
-    if not result.code:
-        return TextFile("", label, result.out)
+    if result.code:
+        excerpt = _safe_error_excerpt(result.err, hidden_prefix)
+        raise Refused(f"render {label}", f"kustomize: {excerpt}", advice)
+    return TextFile.in_memory(label, result.out)
 
-    errors = (line for line in result.err.splitlines() if line.lower().startswith("error"))
+
+def _safe_error_excerpt(stderr: str, hidden_prefix: str) -> str:
+    """Return "bad patch" for "error: bad patch map[password:x]", whose rest may have a secret."""
+    errors = (line for line in stderr.splitlines() if line.lower().startswith("error"))
     message = next(errors, "it failed").replace(hidden_prefix, "")
-    without_quote = _START_OF_QUOTE.split(message)[0].removeprefix("error: ")
-    excerpt = without_quote[-_ERROR_CHARACTERS_MAX:].strip()
-    raise Refused(f"render {label}", f"kustomize: {excerpt}", advice)
+    without_content = _START_OF_CONTENT.split(message)[0].removeprefix("error: ")
+    return without_content[-_ERROR_CHARACTERS_MAX:].strip()
 
 
 def _read_tree(file: Path) -> Tree:
@@ -108,8 +115,10 @@ def _collect_kustomizations(folder: Path, trees: dict[Path, Tree]) -> None:
     tree = with_generators_as_charts(folder, _read_tree(file))
     trees[file] = tree
     for path in _referenced_paths(folder, tree):
-        overlay.record(path)
-    for path in _referenced_paths(folder, {key: tree.get(key) for key in _BASE_FIELDS}):
+        overlay.record(path)  # kustomize reads the file, so the lab would not notice that.
+
+    bases = {key: tree.get(key) for key in _BASE_FIELDS}
+    for path in _referenced_paths(folder, bases):
         _collect_kustomizations(path.resolve(), trees)
 
 
@@ -131,13 +140,8 @@ def _copy_kustomization(file: Path, tree: Tree, rendered: list[TextFile], root: 
     folder.mkdir(parents=True, exist_ok=True)
     for path in _referenced_paths(file.parent, tree):
         copy = (folder / path.relative_to(file.parent)).resolve()
-        if not copy.is_relative_to(root) or copy.exists():
-            continue
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        if path.is_file() or overlay.is_replaced(path):
-            copy.write_bytes(overlay.read_bytes(path))
-        elif path.is_symlink():
-            copy.symlink_to(_path_in_copy(root, path.resolve()))
+        if copy.is_relative_to(root) and not copy.exists():  # Too many ../ would leave the root.
+            _copy_path(path, copy, root)
 
     resources = list(listed(tree.get("resources")))
     for number, objects in enumerate(rendered):
@@ -147,6 +151,15 @@ def _copy_kustomization(file: Path, tree: Tree, rendered: list[TextFile], root: 
 
     copied = _without_charts(tree) | {"resources": resources}
     (folder / file.name).write_text(json.dumps(copied, ensure_ascii=False), encoding="utf-8")
+
+
+def _copy_path(path: Path, copy: Path, root: Path) -> None:
+    """Copy a file, or a link to a folder. A base's folder is copied with its own kustomization."""
+    copy.parent.mkdir(parents=True, exist_ok=True)
+    if path.is_file() or overlay.is_replaced(path):
+        copy.write_bytes(overlay.read_bytes(path))
+    elif path.is_symlink():
+        copy.symlink_to(_path_in_copy(root, path.resolve()))
 
 
 def _path_in_copy(root: Path, path: Path) -> Path:

@@ -36,28 +36,23 @@ class Renderer:
     user_input: ShipperInput
     find_helm: FindProgram
     find_kubectl: FindProgram
-    wrapper_path: str  # This is the file or folder that is read, as the user named it.
+    wrapper_path: str  # The wrapper's file or folder, or "" if the user gives only a chart
     repository: Repository
-    user_chart: str = ""  # If given, this chart replaces the wrapper's own.
-    user_values: list[TextFile] = field(
-        default_factory=list
-    )  # These override the wrapper's values.
-    extra_manifests: list[TextFile] = field(
-        default_factory=list
-    )  # These manifests were given with -f.
+    user_chart: str = ""  # A chart that replaces the wrapper's own
+    user_values: list[TextFile] = field(default_factory=list)  # Files that override its values
+    extra_manifests: list[TextFile] = field(default_factory=list)  # Objects that came with -f
 
-    # What has been rendered so far
-    shipper_release: Release | None = (
-        None  # `render_shipper` sets the shipper's release, and `namespace`.
-    )
-    namespace: str = ""  # Objects without a namespace get this one.
-    unwrapped: list[Object] = field(default_factory=list)  # Their objects replace these wrappers.
-    files: list[TextFile] = field(default_factory=list)  # `build_draft` stores all manifests here.
-    secrets: set[str] = field(default_factory=set)  # These values came from Secrets.
+    # What `render_shipper` has rendered, and the namespace for objects that name none
+    shipper_release: Release | None = None
+    namespace: str = ""
+    # The manifests of the last `build_draft`, which may contain further wrappers
+    files: list[TextFile] = field(default_factory=list)
 
-    # Sentences for the user
-    notes: list[str] = field(default_factory=list)
-    warnings: list[str] = field(default_factory=list)  # These name values files without effect.
+    # What the readers of wrappers collect
+    unwrapped: list[Object] = field(default_factory=list)  # Wrappers that are already rendered
+    secrets: set[str] = field(default_factory=set)  # Values from Secrets, which messages must hide
+    notes: list[str] = field(default_factory=list)  # Sentences on how the lab has read the input
+    warnings: list[str] = field(default_factory=list)  # Sentences on values that have no effect
 
     @property
     def has_chart_options(self) -> bool:
@@ -76,7 +71,6 @@ class Renderer:
         return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
 
     def new_release(self, label: str, name: str, namespace: str) -> Release:
-        """Return a release that has no chart and no values yet."""
         return Release(label, "", name, namespace, advice=self.chart_advice)
 
     def missing_chart(self, label: str, cause: str) -> Refused:
@@ -90,6 +84,15 @@ class Renderer:
     def choose(self, candidates: Sequence[Candidate[T]]) -> Candidate[T]:
         """Return the shipper's release, or refuse if the user's options leave that unclear."""
         return choose_shipper(candidates, self.user_input, self.wrapper_path, self.user_chart)
+
+    def start_unwrapping(self, wrapper: Object, neighbours: list[tuple[str, Object]]) -> None:
+        """Mark a wrapper as rendered, and let it refer to the objects in the same files."""
+        self.unwrapped.append(wrapper)
+
+        # The repository already has the extra manifests, which stay last so that they win. They
+        # are now installed from there, so the draft must not add them again.
+        self.repository.objects = [*neighbours, *self.repository.objects]
+        self.extra_manifests = []
 
     def with_chosen_chart(self, release: Release) -> Release:
         """Return the release with the chart and the version that the user has given, if any."""
@@ -120,16 +123,15 @@ class Renderer:
         )
         return rendered
 
+    def forget_shipper(self) -> None:
+        """Undo the choice of `render_shipper`, so that its release counts as any other."""
+        self.shipper_release = None
+        self.namespace = ""
+
     def render(self, release: Release) -> TextFile:
         """Render a release without the user's options."""
         if self.wrapper_path:
-            chart = shown_path(Path(release.chart)) if release.is_local else release.chart
-            if release.version:
-                chart += f" {release.version}"
-            if release.repository:
-                chart += f" from {release.repository}"
-            sentence = f"The lab renders the chart {chart} with the values of {release.label}."
-            self.notes.append(without_login(sentence))
+            self.notes.append(_describe_rendering(release))
         return charts.render(release, str(self.find_helm()))
 
     def read_from_chart(self, release: Release, name: str) -> TextFile | None:
@@ -155,19 +157,31 @@ class Renderer:
         return draft
 
     def for_generated_wrapper(self, label: str, release: str) -> "Renderer":
-        """Return a renderer for an inner wrapper. It shares the notes, but gets no user values."""
+        """Return a renderer for an inner wrapper, to which the user's values do not apply.
+
+        Both renderers add to the same collections, such as `notes`.
+        """
         options = {"values": [], "set_values": [], "version": "", "release": release}
         return Renderer(
-            self.user_input.model_copy(update=options),
-            self.find_helm,
-            self.find_kubectl,
-            label,
-            Repository(self.repository.folder),
+            user_input=self.user_input.model_copy(update=options),
+            find_helm=self.find_helm,
+            find_kubectl=self.find_kubectl,
+            wrapper_path=label,
+            repository=Repository(self.repository.folder),
             notes=self.notes,
             secrets=self.secrets,
             unwrapped=self.unwrapped,
             warnings=self.warnings,
         )
+
+
+def _describe_rendering(release: Release) -> str:
+    chart = shown_path(Path(release.chart)) if release.is_local else release.chart
+    if release.version:
+        chart += f" {release.version}"
+    if release.repository:
+        chart += f" from {release.repository}"
+    return without_login(f"The lab renders the chart {chart} with the values of {release.label}.")
 
 
 def _with_user_settings(

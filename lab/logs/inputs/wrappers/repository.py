@@ -19,9 +19,11 @@ from lab.logs.deployment import Object
 from lab.logs.formats.text import section
 from lab.logs.inputs.manifests import YAML_SUFFIXES, objects_in, read_text_file, shown_path
 from lab.logs.inputs.overlay import exists
+from lab.logs.inputs.release import is_local
 
 SEARCHED_FILES_MAX = 20_000
 """Reading this many small files takes a few seconds."""
+_FILES_LISTED_MAX = 5
 
 
 class ObjectInFile(NamedTuple):
@@ -38,16 +40,18 @@ class Repository:
     Args:
         folder: the absolute path of the wrapper's folder.
         objects: the objects that the user has given, as `(file name, object)`. Later ones win.
-        used: the objects that only hold values for a chart, and are therefore not installed.
+        consumed_as_values: the objects from which a HelmRelease has taken its values. They
+            are not installed.
     """
 
     folder: Path
     objects: list[tuple[str, Object]] = field(default_factory=list)
-    used: list[Object] = field(default_factory=list)
+    consumed_as_values: list[Object] = field(default_factory=list)
 
     def find_path(self, name: str) -> Path | None:
         """Find a path that starts at the repository's root. Without git, the root is guessed."""
-        roots = [self._git_root(), Path.cwd(), self.folder, *self.folder.parents[:-1]]
+        parents = self.folder.parents[:-1]  # The last one, /, is no repository.
+        roots = [self._git_root(), Path.cwd(), self.folder, *parents]
         paths = (root / name.lstrip("/") for root in roots if root)
         return next(filter(exists, paths), None)
 
@@ -64,23 +68,27 @@ class Repository:
             if _has_name(item, kind, name, namespace):
                 return ObjectInFile(file, item)
 
-        by_shared_folders: dict[int, list[ObjectInFile]] = {}
-        for path, item in self._search(kind, name):
-            if _has_name(item, kind, name, namespace):
-                shared = len(Path(os.path.commonpath([path, self.folder])).parts)
-                found = ObjectInFile(shown_path(path), item)
-                by_shared_folders.setdefault(shared, []).append(found)
-        if not by_shared_folders:
+        nearest = self._nearest_in_files(kind, name, namespace)
+        if not nearest:
             return None
 
-        nearest = by_shared_folders[max(by_shared_folders)]
         first, *others = nearest
         if not all(_is_equivalent(first.item, other.item) for other in others):
-            files = [found.file for found in nearest[:5]]
+            files = [found.file for found in nearest[:_FILES_LISTED_MAX]]
             cause = f"it is defined in {join_with_and(files)}"
             advice = f"add the right file to the command, for example: -f {first.file}"
             raise Refused(f"choose the {kind} {name}", cause, advice)
         return first
+
+    def _nearest_in_files(self, kind: str, name: str, namespace: str) -> list[ObjectInFile]:
+        """Return the matches in the files that share the most parent folders with the wrapper."""
+        by_shared_depth: dict[int, list[ObjectInFile]] = {}
+        for path, item in self._search(kind, name):
+            if _has_name(item, kind, name, namespace):
+                common_folder = Path(os.path.commonpath([path, self.folder]))
+                found = ObjectInFile(shown_path(path), item)
+                by_shared_depth.setdefault(len(common_folder.parts), []).append(found)
+        return by_shared_depth[max(by_shared_depth)] if by_shared_depth else []
 
     def _git_root(self) -> Path | None:
         folders = (self.folder, *self.folder.parents)
@@ -88,6 +96,7 @@ class Repository:
 
     def _search(self, kind: str, name: str) -> Iterator[tuple[Path, Object]]:
         """Yield the objects of each file whose text mentions this kind and name."""
+        # Without git, search the current folder, unless it is far wider than a project.
         here = Path.cwd()
         is_in_project = self.folder.is_relative_to(here) and here not in (Path.home(), Path("/"))
         root = self._git_root() or (here if is_in_project else self.folder)
@@ -100,6 +109,11 @@ class Repository:
                     yield from ((path, item) for item in objects_in(file))
 
 
+def is_chart_folder(folder: Path) -> bool:
+    """Return whether a path of the working copy has a Helm chart, unpacked or as an archive."""
+    return is_local(str(folder))
+
+
 def _has_name(item: Object, kind: str, name: str, namespace: str) -> bool:
     """Compare an object with a reference. A namespace matters only if both have one."""
     metadata = section(item, "metadata")
@@ -108,7 +122,11 @@ def _has_name(item: Object, kind: str, name: str, namespace: str) -> bool:
 
 
 def _is_equivalent(first: Object, second: Object) -> bool:
-    """Return whether two objects of one kind clearly have the same chart source or values."""
+    """Return whether two objects of one kind clearly have the same values or chart source.
+
+    The lab reads a ConfigMap's `data`, and a repository's `url` and `ref`. A Secret or a HelmChart
+    has further fields that matter, so it never counts as equivalent.
+    """
     if first["kind"] in ("Secret", "HelmChart") or first.get("data") != second.get("data"):
         return False
     spec = section(first, "spec")
