@@ -12,10 +12,17 @@ from lab.logs.arrivals import LineArrivals
 from lab.logs.deployment import Output
 
 Rejection = Literal[
-    "429", "500", "503", "login", "bulk-items", "field-type", "batch-size", "rejected-line"
+    # The lab can inject these.
+    "429",
+    "500",
+    "503",
+    "login",  # The server refuses a valid login.
+    "bulk-items",  # Half of the items of a bulk request fail.
+    # The shipper's own requests cause these.
+    "field-type",  # A field's type conflicts with that in earlier lines.
+    "batch-size",  # A request is too large.
+    "rejected-line",  # A line has the text that the server always rejects.
 ]
-"""A server rejects lines for these reasons. The lab can inject an HTTP status, a refused `login`,
-and `bulk-items`, which fails half of a bulk request. The lines themselves cause the last three."""
 
 
 class Destination(Protocol):
@@ -30,7 +37,9 @@ class Destination(Protocol):
         """Return the acknowledged lines, by the shipper's name and by the output that sent them."""
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
-        """Fetch the new lines into `arrivals`. `written` has the number of lines of each pod.
+        """Fetch the new lines into `arrivals`.
+
+        `written` has the number of lines that each of the test's pods has written so far.
 
         Raises:
             Unavailable: the server does not answer, or the time is up. The next call continues

@@ -1,7 +1,8 @@
 """Defines how the installation of a shipper starts the servers to which the shipper writes.
 
 Kafka and the HTTP servers each have an `Installer`. Starting and waiting are separate steps, so
-that the caller can do other work while a server starts.
+that the caller can do other work while a server starts. The module also has the helpers with
+which the installers wait.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -21,10 +22,10 @@ POLL_S = 0.5
 
 
 class TargetCluster(Cluster, Protocol):
-    """Represents the cluster that gets the shipper. `state` is its folder on this machine."""
+    """Represents the cluster in which the lab installs the shipper."""
 
-    state: Path
-    endpoints: Endpoints
+    state: Path  # The folder on this machine with the lab's files about the cluster
+    endpoints: Endpoints  # The ports on this machine that lead to its services, such as Kafka
 
     @property
     def pod_cidrs(self) -> Mapping[str, str]:

@@ -1,4 +1,4 @@
-"""Leads the hosts in a shipper's config to the lab's servers, so that the config stays unchanged.
+"""Routes the hosts in a shipper's config to the lab's servers, so that the config stays unchanged.
 
 Each host gets a *route*, which becomes a Service:
 
@@ -24,7 +24,7 @@ _HOST_NAME = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """Leads one host of one deployment to a server's pod.
+    """Routes one host of one deployment to a server's pod.
 
     Args:
         ports: maps each port that the shipper dials to a port of the pod, such as {443: 9200}.
@@ -89,6 +89,7 @@ def require_distinct(routes: Iterable[Route]) -> None:
 
         for port, target in route.ports.items():
             address = f"{route.host}:{port}"
+            # Kafka and the HTTP servers have distinct ports, so the port also identifies the pod.
             first_target = target_by_address.setdefault(address, target)
             if first_target != target:
                 raise Refused(
@@ -103,7 +104,7 @@ def routable_host(deployment: Deployment, host: str, port: int, *, is_broker: bo
     """Return a host as Kubernetes writes it: in lower case, and without a final dot.
 
     Raises:
-        Refused: connections to this host cannot be led to the lab.
+        Refused: connections to this host cannot be routed to the lab.
     """
     name = host.lower().removesuffix(".")
     cause = _why_unroutable(name)

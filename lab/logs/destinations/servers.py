@@ -11,10 +11,18 @@ from typing import Literal
 from lab.logs.deployment import Deployment, OutputKind
 from lab.logs.destinations.receiver import loki
 
-Feature = Literal["topics", "HTTP statuses", "bulk requests", "typed fields", "a limit on batches"]
+Feature = Literal[
+    "topics",  # They can be deleted and created again.
+    "HTTP statuses",  # The proxy in front of the server can answer with errors.
+    "bulk requests",  # Single items of a request can fail.
+    "typed fields",  # A line is rejected if a field changes its type.
+    "a limit on batches",  # A request is rejected if it is too large.
+]
 """A step of a test that needs a feature applies only to the servers that have it."""
+
 IPTABLES_PORT_RANGES = ("9092", "9100:9299")
-"""The pods of all servers listen on these ports, which are written as iptables takes them."""
+"""The servers listen here: Kafka on 9092 and from 9100, and the HTTP proxy from 9200."""
+
 LINE_BYTES_MAX = 2**20
 """This is Kafka's limit. The lab expects no longer line to arrive at any server."""
 

@@ -112,7 +112,7 @@ def _without_opensearch():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(OpenSearch, "write", write)
         patch.setattr(
-            OpenSearch, "read_page", lambda self, to: to.add(0, vars(self).pop("documents", []))
+            OpenSearch, "copy_page_to", lambda self, to: to.add(0, vars(self).pop("documents", []))
         )
         yield
 
@@ -233,7 +233,7 @@ def test_a_page_is_kept_until_the_next_read_confirms_it(monkeypatch):
     kept = spool.Spool()
     for number in (1, 2):
         kept.add(0, [line(number).encode()])
-    pages = [kept.read(after) for after in (0, 0, 1, 2, 0)]
+    pages = [kept.acknowledge_and_read(after) for after in (0, 0, 1, 2, 0)]
     assert [([batch["number"] for batch in page], more) for page, more in pages] == [
         ([1], True)
     ] * 2 + [([2], False)] + [([], False)] * 2

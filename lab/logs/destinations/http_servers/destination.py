@@ -17,7 +17,7 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.formatting import join_with_and
 from lab.faults.fault import Fault
-from lab.faults.pause_broker import WITNESS_TIMEOUT_S
+from lab.faults.pause_broker import WITNESS_TIMEOUT_S as HEALTH_TIMEOUT_S
 from lab.faults.pause_proxy import PauseProxy
 from lab.faults.reject_requests import RejectRequests
 from lab.logs.arrivals import LineArrivals
@@ -30,12 +30,12 @@ REQUEST_TIMEOUT_S = 15.0
 """An idle receiver answers within 0.1 s, but a refresh of OpenSearch is slow on a busy machine."""
 
 
-def proxy_path(layout: Layout, port: str, path: str) -> str:
+def proxy_path(layout: Layout, port_name: str, path: str) -> str:
     """Return the path at which the API server forwards to a named port of the servers' pod.
 
     The lab goes through the API server, because that works with a local or a remote Docker daemon.
     """
-    return f"{PODS}/{POD_NAME}:{layout.ports[port]}/proxy{path}"
+    return f"{PODS}/{POD_NAME}:{layout.ports[port_name]}/proxy{path}"
 
 
 class HttpDestination:
@@ -53,6 +53,7 @@ class HttpDestination:
         self._plan = plan_servers(deployments, layout)
         self._last_batch = 0  # This is the number of the last batch that was counted.
 
+        # Both hold the same counters: by the output's position in the plan, and by shipper.
         self._lines_by_output: list[LineArrivals] = []
         self.arrivals: dict[str, dict[Output, LineArrivals]] = {}
         for deployment, output in self._plan.outputs:
@@ -65,6 +66,7 @@ class HttpDestination:
         self.title = title[:1].upper() + title[1:]
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
+        """Count the new lines. `written` has the number of lines that each pod has written."""
         deadline_s = self._clock.now_s() + timeout_s
         for lines in self._lines_by_output:
             lines.expect(written, self._clock.now_s())
@@ -85,6 +87,7 @@ class HttpDestination:
     def _count_page(self, page: Mapping[str, Any]) -> None:
         for entry in page["batches"]:
             payload = bytes(cramjam.snappy.decompress_raw(base64.b64decode(entry["snappy"])))
+            # The counters take the batches of Kafka, so the number stands in for the offset.
             batch = Batch(payload, entry["records"], next_offset=entry["number"] + 1)
             self._lines_by_output[entry["output"]].add([batch], self._clock.now_s())
             self._last_batch = entry["number"]
@@ -94,13 +97,13 @@ class HttpDestination:
             lines.senders = observed["senders"]
 
     def freeze(self) -> Fault:
-        """Return the fault that freezes the proxy in front of all servers."""
         return PauseProxy(fault="pause-proxy")
 
     def answers(self) -> bool:
+        """Return whether the proxy answers its health check."""
         path = proxy_path(self._plan.layout, "health", "/")
         try:
-            self._kube.get(path, timeout_s=WITNESS_TIMEOUT_S)
+            self._kube.get(path, timeout_s=HEALTH_TIMEOUT_S)
         except Unavailable:
             return False
         return True
@@ -109,7 +112,8 @@ class HttpDestination:
         """Return the fault that rejects a node's requests or items.
 
         Raises:
-            ValueError: this reason depends on the lines, and cannot be injected.
+            ValueError: the fault's validation refuses a reason that only the content of a line
+                can cause, such as "field-type".
         """
         fields = {"fault": "reject-requests", "node": node, "reason": reason}
         return RejectRequests.model_validate(fields)
@@ -118,7 +122,7 @@ class HttpDestination:
         """Return the proxy's port for each address of an output."""
         ports = []
         for frontend in self._plan.frontends:
-            served = self._plan.outputs[frontend.output]
+            served = self._plan.outputs[frontend.output_number]
             if served.deployment.name == shipper and served.output == output:
                 ports.append(frontend.port)
         return ports

@@ -10,7 +10,7 @@ from pydantic import SecretStr
 
 from lab.adapters.kube import NAMESPACE, PODS, Kube
 from lab.adapters.kube_objects import KubeObjects, ObjectName
-from lab.core.errors import Aborted, TimedOut
+from lab.core.errors import Aborted, TimedOut, Unavailable
 from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
 from lab.logs.containers import quoted_log
@@ -27,7 +27,8 @@ START_TIMEOUT_S = 180.0
 class HttpInstaller:
     """Implements `Installer` for the HTTP and gRPC outputs of some deployments.
 
-    The pod runs on the node with the role core, which must already have the images of `programs`.
+    The pod runs on the node with the label lab.role=core. The caller must first load the images
+    that `programs` names, such as "haproxy", onto that node.
     """
 
     object_names = tuple(
@@ -61,11 +62,10 @@ class HttpInstaller:
                 raise TimedOut(failure, problem, "lab status; then run again")
 
     def _why_not_ready(self, kube: Kube) -> str | None:
-        """Say which container has not started yet, or return None if all servers work.
+        """Say why the servers cannot be used yet, or return None if they all work.
 
         Raises:
             Aborted: a container has exited, and the pod restarts none.
-            Unavailable: the receiver does not reach all programs yet.
         """
         status = kube.get(f"{PODS}/{POD_NAME}").get("status", {})
         for container in status.get("containerStatuses", ()):
@@ -79,7 +79,10 @@ class HttpInstaller:
                 message = waiting.get("message", "")
                 return f"{name} is waiting: {waiting.get('reason')} {message}".strip()
 
-        kube.get(proxy_path(self._plan.layout, "lab", "/ready"))  # This raises `Unavailable`.
+        try:
+            kube.get(proxy_path(self._plan.layout, port_name="lab", path="/ready"))
+        except Unavailable as error:  # The receiver does not reach all programs yet.
+            return f"{error.failure}: {error.cause}"
         return None
 
 

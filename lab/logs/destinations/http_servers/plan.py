@@ -24,7 +24,15 @@ from lab.logs.destinations.routes import Route, routable_host, routes_to
 POD_NAME = "shipper-servers"
 FRONTENDS_MAX = 100
 _HEADER_NAME = re.compile(r"[A-Za-z0-9_.-]+")
-_INNER_PORTS = ("receiver", "lab", "health", "admin", "log", "opensearch", "transport")
+_INNER_PORTS = (
+    "receiver",  # The lab's own server takes the shippers' requests,
+    "lab",  # and the lab's requests for the stored lines.
+    "health",  # HAProxy answers health checks,
+    "admin",  # and takes commands.
+    "log",  # The lab's own server takes HAProxy's log.
+    "opensearch",  # OpenSearch has its HTTP API,
+    "transport",  # and its port for other nodes.
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +65,7 @@ class Frontend:
     """Describes the proxy's port for one address of an output."""
 
     port: int
-    output: int  # This is the output's number.
+    output_number: int
     host: str  # This is the address's host in lower case, and without a final dot.
     address: HttpAddress
 
@@ -72,10 +80,12 @@ class ServerPlan:
 
     @property
     def routes(self) -> list[Route]:
+        """Return a route for each host in a shipper's config, from its ports to the frontends."""
         ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
         for frontend in self.frontends:
-            deployment = self.outputs[frontend.output].deployment
-            ports_by_host[deployment.name, frontend.host][frontend.address.port] = frontend.port
+            deployment = self.outputs[frontend.output_number].deployment
+            frontend_by_dialled_port = ports_by_host[deployment.name, frontend.host]
+            frontend_by_dialled_port[frontend.address.port] = frontend.port
         return routes_to(POD_NAME, ports_by_host)
 
     @property
@@ -91,8 +101,9 @@ class ServerPlan:
         """Return the Collector's port for each output's number and each node.
 
         The Collector drops the proxy's headers, so the port must identify the output and the node.
+        A request from an address of no node counts for `UNKNOWN_NODE`.
         """
-        first = self.layout.first_port + FRONTENDS_MAX + len(_INNER_PORTS)
+        first = max(self.layout.ports.values()) + 1
         senders = itertools.product(self.otlp_outputs, [*nodes, UNKNOWN_NODE])
         return {sender: port for port, sender in enumerate(senders, first)}
 
@@ -135,16 +146,21 @@ def _assign_frontends(outputs: Sequence[ServedOutput], first_port: int) -> tuple
         for address in output.addresses:
             host = routable_host(deployment, address.host, address.port, is_broker=False)
             failure = deployment.redact(f"serve {host}:{address.port} for {deployment.name}")
-            if address.login:
-                header_name, _ = address.login
-                if not _HEADER_NAME.fullmatch(header_name):
-                    advice = "use only letters, digits and hyphens in that name"
-                    raise Refused(failure, "the header of its login has an invalid name", advice)
+            _check_login_header(address, failure)
 
             key = (deployment.name, host, address.port)
             if key not in frontends:
-                frontends[key] = Frontend(first_port + len(frontends), number, host, address)
-            elif frontends[key].output != number:
+                port = first_port + len(frontends)
+                frontends[key] = Frontend(port, output_number=number, host=host, address=address)
+            elif frontends[key].output_number != number:
                 cause = "two outputs write to it, so their lines could not be counted apart"
                 raise Refused(failure, cause, "test one of them at a time")
     return tuple(frontends.values())
+
+
+def _check_login_header(address: HttpAddress, failure: str) -> None:
+    if address.login:
+        header_name, _ = address.login
+        if not _HEADER_NAME.fullmatch(header_name):
+            advice = "use only letters, digits and hyphens in that name"
+            raise Refused(failure, "the header of its login has an invalid name", advice)

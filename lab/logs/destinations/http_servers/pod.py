@@ -31,13 +31,17 @@ IMAGES = {
     "otel-collector": f"cascade-lab/otel-collector:{COLLECTOR_VERSION}",
 }
 _CODE_FOLDER = "/opt/receiver"
+_RECEIVER_FILE = "receiver.json"
+_COLLECTOR_FILE = "collector.yaml"
 _USER_ID = 1000
 """The official image of OpenSearch lets only this user read its files."""
 
 # - OpenSearch gets a new home without plugins, so that the official image and the lab's own build
 #   run the same server.
-# - Java runs under another name, because the fault pause-broker freezes every `java` on the node.
+# - Java runs under the name `opensearch`, because the fault pause-broker
+#   freezes every `java` on the node.
 # - JNA is off, because it does not load with Alpine's C library.
+# - The -X options keep the JVM small: a fixed heap, the serial collector and the simple compiler.
 _OPENSEARCH_SCRIPT = """\
 home={scratch}/opensearch
 mkdir -p $home/config $home/modules $home/plugins $home/logs $home/tmp
@@ -122,9 +126,9 @@ def commands(layout: Layout) -> dict[str, list[str]]:
     proxy_script = f'ln -s "$(command -v haproxy)" {symlink}; exec {symlink} -db -f {proxy_config}'
     return {
         "haproxy": ["sh", "-ec", proxy_script],
-        "receiver": ["python3", "-m", server.__name__, f"{layout.config}/receiver.json"],
+        "receiver": ["python3", "-m", server.__name__, f"{layout.config}/{_RECEIVER_FILE}"],
         "opensearch": ["sh", "-ec", _OPENSEARCH_SCRIPT.format(**asdict(layout))],
-        "otel-collector": ["/otelcol-contrib", "--config", f"{layout.config}/collector.yaml"],
+        "otel-collector": ["/otelcol-contrib", "--config", f"{layout.config}/{_COLLECTOR_FILE}"],
     }
 
 
@@ -148,27 +152,32 @@ def config_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict
     nodes = list(sources)
     files = proxy.proxy_files(plan, sources)
 
-    # The receiver connects to these ports to check that the other programs are running.
-    server_ports = {"HAProxy": layout.ports["health"]}
     if "opensearch" in plan.programs:
-        server_ports["OpenSearch"] = layout.ports["opensearch"]
         files["opensearch.yml"] = json.dumps(_opensearch_config(layout))
         files["log4j2.properties"] = _OPENSEARCH_LOGGING
     if plan.otlp_outputs:
-        server_ports["the Collector"] = max(plan.collector_ports(nodes).values())
-        files["collector.yaml"] = json.dumps(_collector_config(plan, nodes))
+        files[_COLLECTOR_FILE] = json.dumps(_collector_config(plan, nodes))
+    files[_RECEIVER_FILE] = json.dumps(asdict(_receiver_settings(plan, nodes)))
+    return files
 
-    settings = ReceiverSettings(
-        kinds=[output.kind for _, output in plan.outputs],
+
+def _receiver_settings(plan: ServerPlan, nodes: list[str]) -> ReceiverSettings:
+    layout = plan.layout
+    probed_ports = {"HAProxy": layout.ports["health"]}
+    if "opensearch" in plan.programs:
+        probed_ports["OpenSearch"] = layout.ports["opensearch"]
+    if plan.otlp_outputs:  # One process serves all of the Collector's ports, so one probe will do.
+        probed_ports["the Collector"] = max(plan.collector_ports(nodes).values())
+
+    return ReceiverSettings(
+        output_kinds=[output.kind for _, output in plan.outputs],
         nodes=nodes,
         address=layout.address,
         ports=layout.ports,
-        servers=server_ports,
+        probed_ports=probed_ports,
         faults_folder=layout.faults,
         faults_map=f"{layout.config}/{proxy.FAULTS_MAP}",
     )
-    files["receiver.json"] = json.dumps(asdict(settings))
-    return files
 
 
 def _opensearch_config(layout: Layout) -> Object:
@@ -186,18 +195,18 @@ def _opensearch_config(layout: Layout) -> Object:
 
 def _collector_config(plan: ServerPlan, nodes: Sequence[str]) -> Object:
     """Return a config with the default limits, and with pipelines for each output and node."""
-    receivers: Object = {}
+    otlp_receivers: Object = {}
     exporters: Object = {"nop": {}}
     pipelines: Object = {}
-    for (number, node), port in plan.collector_ports(nodes).items():
+    for (output_number, node), port in plan.collector_ports(nodes).items():
         source = f"otlp/{port}"
-        protocol = plan.otlp_outputs[number]
-        receivers[source] = {"protocols": {protocol: {"endpoint": f"{LOOPBACK}:{port}"}}}
+        protocol = plan.otlp_outputs[output_number]
+        otlp_receivers[source] = {"protocols": {protocol: {"endpoint": f"{LOOPBACK}:{port}"}}}
 
         sink = f"otlp_http/{port}"
         exporters[sink] = {
             "endpoint": f"http://{LOOPBACK}:{plan.layout.ports['receiver']}",
-            "headers": {OUTPUT_HEADER: str(number), NODE_HEADER: node},
+            "headers": {OUTPUT_HEADER: str(output_number), NODE_HEADER: node},
             "compression": "none",
             "timeout": "5m",
             # Without a queue, the Collector acknowledges only what the lab's receiver has.
@@ -211,4 +220,4 @@ def _collector_config(plan: ServerPlan, nodes: Sequence[str]) -> Object:
 
     telemetry = {"metrics": {"level": "none"}, "logs": {"level": "error"}}
     service = {"telemetry": telemetry, "pipelines": pipelines}
-    return {"receivers": receivers, "exporters": exporters, "service": service}
+    return {"receivers": otlp_receivers, "exporters": exporters, "service": service}

@@ -3,7 +3,14 @@
 Each address of an output has its own frontend. For each request, the frontend looks up the sending
 node and that node's injected fault in two maps, checks the login, and passes the results on in
 headers. HAProxy rejects no valid request itself. It leaves that to the *receiver*, the lab's own
-server behind it, which counts the rejections.
+server behind it, which counts the rejections. A frontend's rules share these variables:
+
+    txn.node     the sending node, such as "worker2"
+    txn.fault    how the receiver must reject the request, such as "503", or "none"
+    txn.grpc     the Collector's gRPC status, with its text in txn.message
+
+In HAProxy, a condition is written in braces, which an f-string doubles. Conditions in a row must
+all hold, and `!` negates one.
 """
 
 import hashlib
@@ -30,12 +37,13 @@ _NODES_MAP = "nodes.map"
 # The proxy never retries, and outwaits any scenario, so retries and time-outs are the shipper's.
 # Each Fluent Bit can keep over 100 idle connections, and a connection that the proxy has not
 # accepted hangs. So the proxy accepts many connections, and requests queue instead.
+# The receiver uses the admin socket to update the map of faults.
 _COMMON_SECTIONS = """\
 global
   maxconn 8000
   no strict-limits
   nbthread 1
-  stats socket ipv4@{loopback}:{admin} level admin
+  stats socket ipv4@{loopback}:{admin_port} level admin
 defaults
   mode http
   retries 0
@@ -44,13 +52,16 @@ defaults
   timeout client 1h
   timeout server 1h
 frontend health
-  bind {address}:{health}
+  bind {address}:{health_port}
   http-request return status 200 content-type application/json string {{}}
 backend receiver
-  server receiver {loopback}:{receiver} maxconn 64
+  server receiver {loopback}:{receiver_port} maxconn 64
 """
-_IS_REJECTED = f"{{ var(txn.fault) -m str {' '.join([*STATUS_BY_FAULT, TOO_LARGE])} }}"
+_REJECTING_FAULTS = " ".join([*STATUS_BY_FAULT, TOO_LARGE])
+_IS_REJECTED = f"{{ var(txn.fault) -m str {_REJECTING_FAULTS} }}"
 """This condition of HAProxy holds if the receiver will reject the whole request."""
+_CERTIFICATE_FILE = "server{output_number}.pem"
+_CA_FILE = "ca{output_number}.pem"
 
 
 def proxy_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[str, str]:
@@ -67,48 +78,55 @@ def proxy_files(plan: ServerPlan, sources: Mapping[str, Sequence[str]]) -> dict[
         FAULTS_MAP: "".join(f"{node} {NO_FAULT}\n" for node in sources),
     }
 
-    for number, (deployment, _) in enumerate(plan.outputs):
+    for output_number, (deployment, _) in enumerate(plan.outputs):
         if pem := deployment.certificate:
-            files[f"server{number}.pem"] = f"{pem.certificate.strip()}\n{pem.key.strip()}\n"
-            files[f"ca{number}.pem"] = pem.ca
+            certificate_and_key = f"{pem.certificate.strip()}\n{pem.key.strip()}\n"
+            files[_CERTIFICATE_FILE.format(output_number=output_number)] = certificate_and_key
+            files[_CA_FILE.format(output_number=output_number)] = pem.ca
     return files
 
 
 def _config_sections(plan: ServerPlan, nodes: Sequence[str]) -> Iterator[str]:
     layout = plan.layout
-    yield _COMMON_SECTIONS.format(loopback=LOOPBACK, address=layout.address, **layout.ports)
+    yield _COMMON_SECTIONS.format(
+        loopback=LOOPBACK,
+        address=layout.address,
+        admin_port=layout.ports["admin"],
+        health_port=layout.ports["health"],
+        receiver_port=layout.ports["receiver"],
+    )
 
-    for (number, node), port in plan.collector_ports(nodes).items():
+    for (output_number, node), port in plan.collector_ports(nodes).items():
         server = f"server collector {LOOPBACK}:{port}"
-        if plan.otlp_outputs[number] == "grpc":
+        if plan.otlp_outputs[output_number] == "grpc":
             server += " proto h2"
-        yield f"backend collector{number}-{node}\n  {server}\n"
+        yield f"backend collector{output_number}-{node}\n  {server}\n"
 
     for frontend in plan.frontends:
         yield "\n  ".join(_frontend_lines(plan, frontend)) + "\n"
 
 
 def _frontend_lines(plan: ServerPlan, frontend: Frontend) -> Iterator[str]:
-    number = frontend.output
-    kind = plan.outputs[number].output.kind
-    is_otlp = number in plan.otlp_outputs
+    output_number = frontend.output_number
+    kind = plan.outputs[output_number].output.kind
+    is_otlp = output_number in plan.otlp_outputs
 
     yield f"frontend port{frontend.port}"
     yield _bind_line(plan.layout, frontend, offers_http2=is_otlp)
     yield from _log_lines(plan.layout, frontend)
     yield from _fault_lines(plan.layout, frontend, kind)
 
-    yield f"http-request set-header {OUTPUT_HEADER} {number}"
+    yield f"http-request set-header {OUTPUT_HEADER} {output_number}"
     yield f"http-request set-header {NODE_HEADER} %[var(txn.node)]"
     yield f"http-request set-header {FAULT_HEADER} %[var(txn.fault)]"
 
     if kind == "otlp-http":
-        # The team's server may have any path, but the Collector has only the standard ones.
+        # The user's real server may have any path, but the Collector has only the standard ones.
         for signal in ("metrics", "traces"):
             yield f"http-request set-path /v1/{signal} if {{ path_end /v1/{signal} }}"
         yield "http-request set-path /v1/logs unless { path /v1/metrics /v1/traces }"
     if is_otlp:
-        yield from _collector_lines(number)
+        yield from _collector_lines(output_number)
     yield "default_backend receiver"
 
 
@@ -116,9 +134,11 @@ def _bind_line(layout: Layout, frontend: Frontend, *, offers_http2: bool) -> str
     line = f"bind {layout.address}:{frontend.port}"
     if frontend.address.tls:
         protocols = "h2,http/1.1" if offers_http2 else "http/1.1"
-        line += f" ssl crt {layout.config}/server{frontend.output}.pem alpn {protocols}"
+        certificate = _CERTIFICATE_FILE.format(output_number=frontend.output_number)
+        line += f" ssl crt {layout.config}/{certificate} alpn {protocols}"
         if frontend.address.client_certificate:
-            line += f" ca-file {layout.config}/ca{frontend.output}.pem verify required"
+            ca = _CA_FILE.format(output_number=frontend.output_number)
+            line += f" ca-file {layout.config}/{ca} verify required"
     return line
 
 
@@ -126,20 +146,23 @@ def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
     """Log only the rejections that the receiver does not see, in the format that it parses.
 
     These are failed handshakes, invalid requests, and the rejections of the Collector. A line has
-    the form OUTPUT NODE GRPC_STATUS DESCRIPTION, with "-" for a part that is missing.
+    the form OUTPUT NODE GRPC_STATUS DESCRIPTION, with "-" for a part that is missing:
+
+        0 worker2 - POST /v1/logs got the status 400 -
     """
-    number = frontend.output
+    output_number = frontend.output_number
     if frontend.address.tls:
         hint = "TLS reports: %[fc_err_str] %[ssl_fc_err_str]"
     else:
         hint = "the lab serves this address without TLS"
-    description = "%HM %HP got the status %ST %[var(txn.message)]"
+    no_request = f"a connection brought no valid HTTP request; {hint}"
+    description = "%HM %HP got the status %ST %[var(txn.message)]"  # method, path and status
 
     yield f"log {LOOPBACK}:{layout.ports['log']} format raw local0 info"
     yield "option dontlognull"
-    yield f'error-log-format "{number} - - a connection brought no valid HTTP request; {hint}"'
-    yield f'log-format "{number} %[var(txn.node)] %[var(txn.grpc)] {description}"'
-    yield "http-request set-log-level silent"
+    yield f'error-log-format "{output_number} - - {no_request}"'
+    yield f'log-format "{output_number} %[var(txn.node)] %[var(txn.grpc)] {description}"'
+    yield "http-request set-log-level silent"  # `_collector_lines` makes the exceptions.
 
 
 def _fault_lines(layout: Layout, frontend: Frontend, kind: str) -> Iterator[str]:
@@ -150,6 +173,7 @@ def _fault_lines(layout: Layout, frontend: Frontend, kind: str) -> Iterator[str]
     yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"
     yield f"http-request set-var(txn.fault) var(txn.node),map({faults_map},{NO_FAULT})"
 
+    # A wrong login overrides an injected fault, and both override the check of the size.
     if frontend.address.login:
         # Splunk's health check needs no token.
         yield _login_check(*frontend.address.login, exempts_get=kind == "splunk")
@@ -180,11 +204,11 @@ def _grpc_size_check() -> Iterator[str]:
     yield f"http-request set-var(txn.fault) str({TOO_LARGE}) if {is_too_large} !{_IS_REJECTED}"
 
 
-def _collector_lines(number: int) -> Iterator[str]:
+def _collector_lines(output_number: int) -> Iterator[str]:
     """Send the requests without a fault to the Collector, and log those that it rejects."""
     http_failed = f"!{_IS_REJECTED} {{ status ge 400 }}"
     grpc_failed = f"!{_IS_REJECTED} {{ var(txn.grpc) -m int gt 0 }}"
     yield "http-response set-var(txn.grpc) res.hdr(grpc-status)"
     yield "http-response set-var(txn.message) res.fhdr(grpc-message)"
     yield f"http-response set-log-level info if {http_failed} || {grpc_failed}"
-    yield f"use_backend collector{number}-%[var(txn.node)] unless {_IS_REJECTED}"
+    yield f"use_backend collector{output_number}-%[var(txn.node)] unless {_IS_REJECTED}"

@@ -12,7 +12,8 @@ from lab.adapters.kafka_topic import FETCH_TIMEOUT_S, TopicReader
 from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.faults.fault import Fault
-from lab.faults.pause_broker import WITNESS_TIMEOUT_S, PauseBroker
+from lab.faults.pause_broker import WITNESS_TIMEOUT_S as HEALTH_TIMEOUT_S
+from lab.faults.pause_broker import PauseBroker
 from lab.logs.arrivals import LineArrivals
 from lab.logs.deployment import Deployment, Output
 from lab.logs.follower import TopicFollower
@@ -35,20 +36,25 @@ class KafkaDestination:
         self._cluster = cluster
         self._reader = reader
 
-        patterns = {}
+        outputs = []
         for deployment in deployments:
-            for output in _kafka_outputs(deployment):
-                patterns[_key(deployment, output)] = list(map(topic_pattern, output.topics))
-        shippers = [Shipper(key) for key in patterns]
-        self._follower = TopicFollower(shippers, reader, cluster.clock, patterns, sized=True)
+            kafka_outputs = [output for output in deployment.outputs if output.kind == "kafka"]
+            outputs += [(deployment.name, output) for output in kafka_outputs]
+
+        topic_patterns = {
+            _key(shipper, output): list(map(topic_pattern, output.topics))
+            for shipper, output in outputs
+        }
+        followed = [Shipper(key) for key in topic_patterns]
+        self._follower = TopicFollower(followed, reader, cluster.clock, topic_patterns, sized=True)
 
         self.arrivals: dict[str, dict[Output, LineArrivals]] = {}
-        for deployment in deployments:
-            for output in _kafka_outputs(deployment):
-                lines = self._follower.arrivals[_key(deployment, output)]
-                self.arrivals.setdefault(deployment.name, {})[output] = lines
+        for shipper, output in outputs:
+            lines = self._follower.arrivals[_key(shipper, output)]
+            self.arrivals.setdefault(shipper, {})[output] = lines
 
     def read(self, written: Mapping[str, int], timeout_s: float) -> None:
+        """Count the new lines. `written` has the number of lines that each pod has written."""
         self._follower.expect(written)
         self._follower.poll(timeout_s)
 
@@ -56,10 +62,11 @@ class KafkaDestination:
         return PauseBroker(fault="pause-broker")
 
     def answers(self) -> bool:
-        return self._cluster.broker_answers(WITNESS_TIMEOUT_S)
+        return self._cluster.broker_answers(HEALTH_TIMEOUT_S)
 
     @_retry_if_unavailable
     def topic_ids(self) -> dict[str, str]:
+        """Return the id of each existing topic by its name. A recreated topic has a new id."""
         return {partition.topic: partition.topic_id for _, partition in self._follower.partitions()}
 
     def delete_topics(self, names: Sequence[str]) -> None:
@@ -70,10 +77,6 @@ class KafkaDestination:
         self._reader.create_topics(names, FETCH_TIMEOUT_S)
 
 
-def _kafka_outputs(deployment: Deployment) -> list[Output]:
-    return [output for output in deployment.outputs if output.kind == "kafka"]
-
-
-def _key(deployment: Deployment, output: Output) -> str:
+def _key(shipper: str, output: Output) -> str:
     """Return the name by which the follower knows an output, such as "fluent-bit/logs"."""
-    return f"{deployment.name}/{output.title}"
+    return f"{shipper}/{output.title}"

@@ -65,6 +65,9 @@ class KafkaInstaller:
                 advice = "lab status; to start over: lab down && lab up"
                 raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, advice)
 
+        self._add_users_and_topics(cluster)
+
+    def _add_users_and_topics(self, cluster: TargetCluster) -> None:
         with closing(Broker(cluster.clock, port=cluster.endpoints.kafka)) as broker:
             for login in self._plan.scram_logins:
                 broker.add_scram_user(
@@ -73,7 +76,6 @@ class KafkaInstaller:
             broker.create_topics(sorted(self._topics), REQUEST_TIMEOUT_S)
 
     def _why_not_ready(self, cluster: TargetCluster, kube: Kube) -> str | None:
-        """Say why the new Kafka cannot be used yet, or return None."""
         ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
         if not ready_uids - self._deleted_pod_uids:
             return "its pod is not ready"
@@ -91,6 +93,6 @@ def _require_configurable_kafka(kube: Kube) -> None:
 
 
 def restart_if_listeners_removed(kube: Kube, removed: Sequence[ObjectName]) -> None:
-    """Reset Kafka with a new pod, if the clean-up has `removed` the Secret with its listeners."""
+    """Reset Kafka with a new pod, if uninstalling the shipper has removed its listeners."""
     if _LISTENERS_SECRET in removed:
         kube.delete_pods(_KAFKA_PODS)

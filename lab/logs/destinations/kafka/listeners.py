@@ -26,6 +26,10 @@ SECRET_NAME = "kafka-listeners"  # noqa: S105  # This is the name of an object.
 
 _SECURITY_PACKAGE = "org.apache.kafka.common.security"
 _JAAS_ESCAPES = str.maketrans({"\\": "\\\\", '"': '\\"', "\n": "\\n", "\r": "\\r"})
+_NEEDS_ESCAPE = re.compile(r"\\|[^\x20-\x7e]")  # a backslash, or anything but printable ASCII
+
+_PortMap = dict[int, int]
+"""This maps the port that a shipper dials to the port of a listener, such as {9092: 9100}."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,7 +39,7 @@ class Listener:
     advertised: str
     protocol: SecurityProtocol
     certificate: BrokerCertificate | None
-    client_certificate: bool
+    requires_client_certificate: bool
     logins: tuple[Login, ...]
 
 
@@ -81,22 +85,27 @@ class _Routing:
     """Collects which listener each broker address leads to, and refuses contradictions."""
 
     def __init__(self) -> None:
-        self.ports_by_host: dict[tuple[str, str], dict[int, int]] = defaultdict(dict)
-        self._ports_by_ip_address: dict[str, dict[int, int]] = defaultdict(dict)
+        # The keys are (deployment's name, host), and IP addresses.
+        self.ports_by_host: dict[tuple[str, str], _PortMap] = defaultdict(dict)
+        self._ports_by_ip_address: dict[str, _PortMap] = defaultdict(dict)
 
     def add(self, deployment: Deployment, address: BrokerAddress, listener_port: int) -> None:
         host = routable_host(deployment, address.host, address.port, is_broker=True)
-        own_ports = self.ports_by_host[deployment.name, host]
 
         # A name is resolved per pod, but an IP address is the same for all deployments.
-        taken_ports = self._ports_by_ip_address[host] if parse_ip_address(host) else own_ports
-        if taken_ports.setdefault(address.port, listener_port) != listener_port:
+        port_maps = [self.ports_by_host[deployment.name, host]]
+        if parse_ip_address(host):
+            port_maps.append(self._ports_by_ip_address[host])
+
+        taken = {ports[address.port] for ports in port_maps if address.port in ports}
+        if taken - {listener_port}:
             raise Refused(
                 f"lead {host}:{address.port} to the lab's Kafka",
                 "two outputs use it with different security settings",
                 "test one of them at a time",
             )
-        own_ports[address.port] = listener_port
+        for ports in port_maps:
+            ports[address.port] = listener_port
 
 
 def _listeners_of(deployment: Deployment) -> Iterator[tuple[Listener, list[BrokerAddress]]]:
@@ -109,13 +118,15 @@ def _listeners_of(deployment: Deployment) -> Iterator[tuple[Listener, list[Broke
     for (protocol, has_client_certificate), addresses in groups.items():
         first = addresses[0]
         host = routable_host(deployment, first.host, first.port, is_broker=True)
+        uses_tls = protocol.endswith("SSL")
+        uses_sasl = protocol.startswith("SASL")
         logins = dict.fromkeys(address.login for address in addresses if address.login)
         listener = Listener(
             advertised=f"{host}:{first.port}",
             protocol=protocol,
-            certificate=deployment.certificate if protocol.endswith("SSL") else None,
-            client_certificate=has_client_certificate,
-            logins=tuple(logins) if protocol.startswith("SASL") else (),
+            certificate=deployment.certificate if uses_tls else None,
+            requires_client_certificate=has_client_certificate,
+            logins=tuple(logins) if uses_sasl else (),
         )
         yield listener, addresses
 
@@ -158,7 +169,7 @@ def _security_properties(listener: Listener) -> Iterator[tuple[str, str]]:
         yield "ssl.keystore.certificate.chain", certificate.certificate
         yield "ssl.truststore.type", "PEM"
         yield "ssl.truststore.certificates", certificate.ca
-        yield "ssl.client.auth", "required" if listener.client_certificate else "none"
+        yield "ssl.client.auth", "required" if listener.requires_client_certificate else "none"
 
     mechanisms = sorted({login.mechanism for login in listener.logins})
     if mechanisms:
@@ -185,8 +196,7 @@ def _escape_property(text: str) -> str:
     r"""Escape a value for a Java properties file, which is read as Latin-1: € becomes \u20ac."""
 
     def as_utf16_escapes(character: re.Match[str]) -> str:
-        code_units = character[0].encode("utf-16-be").hex(" ", 2).split()
+        code_units = character[0].encode("utf-16-be").hex(sep=" ", bytes_per_sep=2).split()
         return "".join(f"\\u{unit}" for unit in code_units)
 
-    # Only printable ASCII other than the backslash stays as it is.
-    return re.sub(r"[^ -\[\]-~]", as_utf16_escapes, text)
+    return _NEEDS_ESCAPE.sub(as_utf16_escapes, text)

@@ -39,6 +39,7 @@ _QUEUE_FULL = {
         "reason": "rejected execution: the write queue is full",
     },
 }
+_FAILURE_BY_REASON = {"bulk-items": _QUEUE_FULL, "rejected-line": _MAPPING_CONFLICT}
 _MOCK_ANSWERS_BY_ENDPOINT: dict[str, Any] = {
     # Elastic's clients check the number and the tagline, and OpenSearch's check the distribution.
     "": {
@@ -54,8 +55,8 @@ _MOCK_ANSWERS_BY_ENDPOINT: dict[str, Any] = {
 }
 _ACTIONS = ("index", "create", "update", "delete")
 _KEPT_PARAMETERS = ("_index", "_id")
-"""An item's other parameters name things that only the team's server has, such as a pipeline, or
-that only some versions take, such as a mapping type."""
+"""An item's other parameters name things that only the user's real server has, such as a
+pipeline, or that only some versions take, such as a mapping type."""
 
 
 class _Outcome(NamedTuple):
@@ -74,51 +75,51 @@ class BulkApi:
         # The count continues across a node's requests, which may have only one item each.
         self._item_numbers: defaultdict[str, Iterator[int]] = defaultdict(itertools.count)
 
-    def answer(self, request: Request, *, reject_every_second: bool = False) -> Reply:
-        """Answer a request. With `reject_every_second`, half of the node's items fail with 429."""
+    def answer(self, request: Request, *, reject_half: bool = False) -> Reply:
+        """Answer a request. With `reject_half`, every other item of the node fails with 429."""
         parts = [unquote(part) for part in request.path.split("/") if part]
         is_write = request.method in ("POST", "PUT")
-        throttled_node = request.node if reject_every_second else None
 
         if is_write and parts[-1:] == ["_bulk"]:
             default_index = parts[0] if len(parts) > 1 else ""
             items = list(_parse_bulk(request.body, default_index))
-            return _bulk_reply(items, self._write(items, throttled_node))
+            return _bulk_reply(items, self._write(items, request.node, reject_half=reject_half))
 
         if is_write and _is_document_path(parts):
             item = _single_item(parts, request.body)
-            outcome = self._write([item], throttled_node)
+            outcome = self._write([item], request.node, reject_half=reject_half)
             result = outcome.results[0][item.action]
             return Reply(result["status"], to_json(result), rejected=outcome.rejected)
 
         endpoint = parts[0] if parts else ""
         return Reply(200, to_json(_MOCK_ANSWERS_BY_ENDPOINT.get(endpoint, {"acknowledged": True})))
 
-    def _write(self, items: list[Item], throttled_node: str | None) -> _Outcome:
+    def _write(self, items: list[Item], node: str, *, reject_half: bool) -> _Outcome:
         """Let some items fail, write the others, and return all results in the items' order."""
         if not items:
             raise BadRequest("the request has no items")
 
-        checked = [(item, self._injected_failure(item, throttled_node)) for item in items]
-        accepted = [item for item, failure in checked if failure is None]
+        reasons = [self._reason_to_fail(item, node, reject_half=reject_half) for item in items]
+        accepted = [item for item, reason in zip(items, reasons, strict=True) if reason is None]
         real_results = self._opensearch.write(self._output, accepted)
 
-        remaining = iter(real_results)
-        results = [
-            {item.action: item.parameters | failure} if failure else next(remaining)
-            for item, failure in checked
-        ]
-        rejected = {
-            "bulk-items": sum(failure is _QUEUE_FULL for _, failure in checked),
-            "rejected-line": sum(failure is _MAPPING_CONFLICT for _, failure in checked),
-            "field-type": sum("mapper" in error for error in _errors(real_results)),
-        }
+        results = []
+        unused_results = iter(real_results)
+        for item, reason in zip(items, reasons, strict=True):
+            if reason is None:
+                results.append(next(unused_results))
+            else:
+                results.append({item.action: item.parameters | _FAILURE_BY_REASON[reason]})
+
+        rejected = {reason: reasons.count(reason) for reason in _FAILURE_BY_REASON}
+        # OpenSearch reports a conflict of types as a mapper_parsing_exception.
+        rejected["field-type"] = sum("mapper" in error for error in _errors(real_results))
         return _Outcome(results, rejected)
 
-    def _injected_failure(self, item: Item, throttled_node: str | None) -> dict[str, Any] | None:
-        if throttled_node is not None and next(self._item_numbers[throttled_node]) % 2 == 0:
-            return _QUEUE_FULL
-        return _MAPPING_CONFLICT if _REJECTED_BYTES in item.source else None
+    def _reason_to_fail(self, item: Item, node: str, *, reject_half: bool) -> str | None:
+        if reject_half and next(self._item_numbers[node]) % 2 == 0:
+            return "bulk-items"
+        return "rejected-line" if _REJECTED_BYTES in item.source else None
 
 
 def _bulk_reply(items: list[Item], outcome: _Outcome) -> Reply:
@@ -146,17 +147,20 @@ def _first_error(items: list[Item], results: Results) -> str:
 
 def _is_document_path(parts: list[str]) -> bool:
     """Return whether a path is like /logs/_doc or /logs/_doc/17, and not like /logs/_mapping."""
-    if len(parts) not in (2, 3) or parts[0].startswith("_"):
+    if len(parts) not in (2, 3):
         return False
-    return parts[1] in ("_doc", "_create") or not parts[1].startswith("_")
+    index, endpoint, *_ = parts
+    is_legacy_type = not endpoint.startswith("_")  # Old clients write to /logs/event/17.
+    return not index.startswith("_") and (endpoint in ("_doc", "_create") or is_legacy_type)
 
 
 def _single_item(parts: list[str], document: bytes) -> Item:
     """Turn a request to a document's path into an item, whose source must be one line."""
-    parameters = {"_index": parts[0]}
-    if len(parts) == 3:
-        parameters["_id"] = parts[2]
-    action = "create" if parts[1] == "_create" else "index"
+    index, endpoint, *document_id = parts
+    parameters = {"_index": index}
+    if document_id:
+        parameters["_id"] = document_id[0]
+    action = "create" if endpoint == "_create" else "index"
     return Item(action, parameters, document.replace(b"\n", b" "))
 
 
@@ -166,19 +170,23 @@ def _parse_bulk(body: bytes, default_index: str) -> Iterator[Item]:
         raise BadRequest("The bulk request must be terminated by a newline [\\n]")
 
     lines = iter(body[:-1].split(b"\n"))
-    for line in filter(bytes.strip, lines):
-        parameters = {"_index": default_index}
-        try:
-            [(action, metadata)] = json.loads(line).items()
-            for name in _KEPT_PARAMETERS:
-                if metadata.get(name) is not None:
-                    parameters[name] = str(metadata[name])
-        except (ValueError, AttributeError, RecursionError) as error:
-            raise BadRequest(f"Malformed action/metadata line: {error}") from error
-
+    for line in filter(bytes.strip, lines):  # The loop's body takes the documents from `lines`.
+        action, parameters = _parse_action_line(line, default_index)
         source = b"" if action == "delete" else next(lines, None)
         if action not in _ACTIONS or source is None or not parameters["_index"]:
             raise BadRequest(
                 "Malformed action/metadata line: it needs a known action, an index and a document"
             )
         yield Item(action, parameters, source)
+
+
+def _parse_action_line(line: bytes, default_index: str) -> tuple[str, dict[str, str]]:
+    parameters = {"_index": default_index}
+    try:
+        [(action, metadata)] = json.loads(line).items()  # This fails unless there is one action.
+        for name in _KEPT_PARAMETERS:
+            if metadata.get(name) is not None:
+                parameters[name] = str(metadata[name])
+    except (ValueError, AttributeError, RecursionError) as error:
+        raise BadRequest(f"Malformed action/metadata line: {error}") from error
+    return action, parameters

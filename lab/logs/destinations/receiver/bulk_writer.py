@@ -34,7 +34,7 @@ class Item(NamedTuple):
 class _Page(NamedTuple):
     items: list[Item]
     size_bytes: int
-    results: Future[Results]
+    future: Future[Results]
 
 
 class BulkWriter:
@@ -54,10 +54,11 @@ class BulkWriter:
     def write(self, items: list[Item]) -> Results:
         """Wait until the items are sent. Return their results, or raise the error of `send`."""
         results = []
+        # Each page gets one job, and each job sends at least the oldest page, so none is stranded.
         for page in _split_into_pages(items):
             self._waiting.append(page)
             self._sender.submit(self._send_waiting)
-            results += page.results.result()
+            results += page.future.result()
         return results
 
     def _send_waiting(self) -> None:
@@ -92,11 +93,11 @@ class BulkWriter:
                     self._send_pages([page])
             else:
                 for page in pages:
-                    page.results.set_exception(error)
+                    page.future.set_exception(error)
             return
 
-        for page in pages:
-            page.results.set_result(list(itertools.islice(results, len(page.items))))
+        for page in pages:  # The results are in the order of the items, page after page.
+            page.future.set_result(list(itertools.islice(results, len(page.items))))
 
 
 def _split_into_pages(items: list[Item]) -> Iterator[_Page]:

@@ -5,7 +5,7 @@ instruction of the proxy in front of the receiver: "none", or a way to reject th
 "503". `server.py` has the HTTP servers that call this module.
 """
 
-# The pod has no Clock.
+# The lab bans the functions of `time` in favour of its Clock, but this pod has only this package.
 # ruff: noqa: TID251
 
 import socket
@@ -23,6 +23,7 @@ from lab.logs.destinations.receiver.opensearch import OpenSearch, OpenSearchFail
 from lab.logs.destinations.receiver.settings import (
     LOOPBACK,
     NO_FAULT,
+    REJECT_HALF,
     STATUS_BY_FAULT,
     TOO_LARGE,
     ReceiverSettings,
@@ -38,11 +39,11 @@ class Receiver:
         self._spool = Spool()
         self._opensearch = OpenSearch(settings.ports["opensearch"])
         self._opensearch_failure = ""  # A failed write sets this message, and it stays.
-        self.observations = Observations(len(settings.kinds))
+        self.observations = Observations(len(settings.output_kinds))
 
         self._loki_apis: dict[int, Loki] = {}
         self._bulk_apis: dict[int, BulkApi] = {}
-        for output, kind in enumerate(settings.kinds):
+        for output, kind in enumerate(settings.output_kinds):
             if kind == "loki":
                 self._loki_apis[output] = Loki(now_s)
             elif kind == "opensearch":
@@ -53,27 +54,25 @@ class Receiver:
     ) -> Reply:
         """Answer an output's request, whose body is still encoded, and keep its records."""
         if fault in STATUS_BY_FAULT:
-            answer = _fault_answer(request, fault)
+            reply = _fault_reply(request, fault)
         else:
-            answer = self._decode_and_answer(output, request, encoding, fault)
+            reply = self._decode_and_answer(output, request, encoding, fault)
 
-        self._spool.add(output, answer.records)
-        for reason, count in answer.rejected.items():
-            self.observations.count_rejections(output, request.node, reason, count)
-        if answer.error or answer.status >= 400:
-            text = answer.error or answer.body.decode(errors="replace")
-            description = f"{request.method} {request.path} got the status {answer.status}; {text}"
-            self.observations.keep_first_error(output, description)
-        return answer
+        self._spool.add(output, reply.records)
+        self.observations.count_rejections(output, request.node, reply.rejected)
+        if reply.error or reply.status >= 400:
+            text = reply.error or reply.body.decode(errors="replace")
+            description = f"{request.method} {request.path} got the status {reply.status}; {text}"
+            self.observations.keep_first_rejection(output, description)
+        return reply
 
     def reject_unread_body(self, output: int, node: str, error: BadRequest) -> Reply:
         """Answer a request whose body is incomplete, or too large to read."""
-        answer = _bad_request_answer(error)
-        for reason, count in answer.rejected.items():
-            self.observations.count_rejections(output, node, reason, count)
+        reply = _bad_request_reply(error)
+        self.observations.count_rejections(output, node, reply.rejected)
         message = f"a request got the status {error.status}; {error}"
-        self.observations.keep_first_error(output, message)
-        return answer
+        self.observations.keep_first_rejection(output, message)
+        return reply
 
     def _decode_and_answer(self, output: int, request: Request, encoding: str, fault: str) -> Reply:
         # The Loki API always decompresses protobuf as Snappy, whether a shipper says so or not.
@@ -83,36 +82,37 @@ class Receiver:
         try:
             body = decompress(request.body, encoding)
             decoded = replace(request, body=body, sent_bytes=len(request.body))
-            answer = self._ask_api(output, decoded, fault)
+            reply = self._ask_api(output, decoded, fault)
         except BadRequest as error:
-            return _bad_request_answer(error)
+            return _bad_request_reply(error)
         except OpenSearchFailed as error:
             self._opensearch_failure = str(error)
             return Reply(503, to_json({"error": str(error)}))
 
-        sent_lines = b"\0".join(answer.offered) or body
+        # The lab later checks that each pod's lines came from the pod's own node.
+        sent_lines = b"\0".join(reply.offered) or body
         self.observations.record_sender(output, request.node, sent_lines)
-        return answer
+        return reply
 
     def _ask_api(self, output: int, request: Request, fault: str) -> Reply:
         if fault == TOO_LARGE:
             return apis.reject_grpc_message(request)
 
-        match self._settings.kinds[output]:
+        match self._settings.output_kinds[output]:
             case "opensearch":
                 api = self._bulk_apis[output]
-                return api.answer(request, reject_every_second=fault == "bulk-items")
+                return api.answer(request, reject_half=fault == REJECT_HALF)
             case "loki":
                 return self._loki_apis[output].answer(request)
             case "splunk":
                 return apis.answer_splunk(request)
             case "json":
                 return apis.answer_json(request)
-            case _:
+            case _:  # The Collector forwards both "otlp-grpc" and "otlp-http" in the same form.
                 return apis.answer_otlp(request)
 
     def answer_lab(self, path: str) -> Reply:
-        """Answer /rejections, /ready or /batches/AFTER."""
+        """Answer /rejections, /ready, or /batches/N, which asks for the batches after number N."""
         if path == "/rejections":
             return Reply(200, to_json({"rejections": self.observations.rejection_counts()}))
 
@@ -131,8 +131,10 @@ class Receiver:
         return Reply(200, b"{}")
 
     def _answer_batches(self, path: str) -> Reply:
-        has_more_documents = self._opensearch.read_page(self._spool)
-        batches, has_more_batches = self._spool.read(after=int(path.removeprefix("/batches/")))
+        has_more_documents = self._opensearch.copy_page_to(self._spool)
+        batches, has_more_batches = self._spool.acknowledge_and_read(
+            after=int(path.removeprefix("/batches/"))
+        )
         page = {
             "batches": batches,
             "more": has_more_documents or has_more_batches,
@@ -142,7 +144,7 @@ class Receiver:
 
     def _probe_other_servers(self) -> str | None:
         """Connect to the pod's other programs. Say which one is not running, or return None."""
-        for name, port in self._settings.servers.items():
+        for name, port in self._settings.probed_ports.items():
             try:
                 socket.create_connection((LOOPBACK, port), timeout=0.2).close()
             except ConnectionRefusedError:
@@ -152,7 +154,7 @@ class Receiver:
         return None
 
 
-def _fault_answer(request: Request, fault: str) -> Reply:
+def _fault_reply(request: Request, fault: str) -> Reply:
     status = STATUS_BY_FAULT[fault]
     if status == 401:
         message = "the login is not accepted"
@@ -164,7 +166,7 @@ def _fault_answer(request: Request, fault: str) -> Reply:
     return Reply(status, to_json({"error": message}), rejected=rejected)
 
 
-def _bad_request_answer(error: BadRequest) -> Reply:
+def _bad_request_reply(error: BadRequest) -> Reply:
     """Return the reply to an invalid request. Only one that is too large counts as a rejection."""
     rejected = {"batch-size": 1 if error.status == 413 else 0}
     return Reply(error.status, to_json({"error": str(error)}), rejected=rejected)

@@ -71,7 +71,7 @@ class Loki:
         self._now_s = now_s
         self._lock = threading.Lock()  # It guards the three collections below.
         self._buckets: dict[str, _TokenBucket] = {}
-        self._newest_ns: dict[Labels, int] = {}
+        self._newest_ns_by_stream: dict[Labels, int] = {}  # Each active stream has an entry.
         self._entry_hashes: set[int] = set()
 
     def answer(self, request: Request) -> Reply:
@@ -97,6 +97,7 @@ class Loki:
                 return refusal
             answer = self._store(valid_streams, errors)
 
+        # From these, the receiver learns which node has sent a pod's lines.
         offered = [entry.line for stream in streams for entry in stream.entries]
         return replace(answer, offered=offered)
 
@@ -122,7 +123,10 @@ class Loki:
         errors = list(validation_errors)
         has_too_many_streams = False
         for stream in streams:
-            if stream.labels in self._newest_ns or len(self._newest_ns) < STREAMS_MAX:
+            if (
+                stream.labels in self._newest_ns_by_stream
+                or len(self._newest_ns_by_stream) < STREAMS_MAX
+            ):
                 new_lines, stream_errors = self._append_to_stream(stream)
                 records += new_lines
                 errors += stream_errors
@@ -136,10 +140,10 @@ class Loki:
         return Reply(204, records=records)
 
     def _append_to_stream(self, stream: LokiStream) -> tuple[list[bytes], list[str]]:
-        """Return the lines that were stored, and the errors. A duplicate is dropped silently."""
+        """Return the accepted lines, and the errors. A duplicate is dropped silently."""
         new_lines = []
         errors = []
-        newest_ns = self._newest_ns.get(stream.labels, 0)
+        newest_ns = self._newest_ns_by_stream.get(stream.labels, 0)
         for entry in stream.entries:
             entry_hash = hash((stream.labels, *entry))
             if entry.time_ns < newest_ns - BEHIND_S_MAX * NS_PER_S:
@@ -149,7 +153,7 @@ class Loki:
                 new_lines.append(entry.line)
                 newest_ns = max(newest_ns, entry.time_ns)
 
-        self._newest_ns[stream.labels] = newest_ns
+        self._newest_ns_by_stream[stream.labels] = newest_ns
         return new_lines, errors
 
 
@@ -168,8 +172,8 @@ def _size_bytes(stream: LokiStream) -> int:
 
 def _validate(streams: list[LokiStream], now_s: float) -> tuple[list[LokiStream], list[str]]:
     """Return the streams with only their valid entries, and an error for all that is left out."""
-    oldest_ns = (now_s - AGE_S_MAX) * NS_PER_S
-    newest_ns = (now_s + AHEAD_S_MAX) * NS_PER_S
+    earliest_allowed_ns = (now_s - AGE_S_MAX) * NS_PER_S
+    latest_allowed_ns = (now_s + AHEAD_S_MAX) * NS_PER_S
 
     valid_streams = []
     errors = []
@@ -180,7 +184,7 @@ def _validate(streams: list[LokiStream], now_s: float) -> tuple[list[LokiStream]
 
         valid_entries = []
         for entry in entries:
-            if error := _entry_error(entry, oldest_ns, newest_ns):
+            if error := _entry_error(entry, earliest_allowed_ns, latest_allowed_ns):
                 errors.append(error)
             else:
                 valid_entries.append(entry)
@@ -203,10 +207,12 @@ def _label_error(labels: Labels) -> str | None:
     return None
 
 
-def _entry_error(entry: LokiEntry, oldest_ns: float, newest_ns: float) -> str | None:
-    if entry.time_ns < oldest_ns:
+def _entry_error(
+    entry: LokiEntry, earliest_allowed_ns: float, latest_allowed_ns: float
+) -> str | None:
+    if entry.time_ns < earliest_allowed_ns:
         return "entry has timestamp too old"
-    if entry.time_ns > newest_ns:
+    if entry.time_ns > latest_allowed_ns:
         return "entry has timestamp too new"
     if len(entry.line) > LINE_BYTES_MAX:
         return (

@@ -72,9 +72,10 @@ def _json_streams(body: bytes) -> Iterator[LokiStream]:
         for stream in push["streams"]:
             pairs = stream.get("stream", {}).items()
             labels = frozenset((name, _as_text(value)) for name, value in pairs if value != "")
-            entries = [_json_entry(*value[:3]) for value in stream.get("values") or ()]
+            entries = [_json_entry(*row[:3]) for row in stream.get("values") or ()]
             yield LokiStream(labels, entries)
     except (ValueError, LookupError, TypeError, AttributeError, RecursionError) as error:
+        # JSON of any other shape fails somewhere above, with one of these errors.
         raise BadRequest(f"the body is not a push request: {error!r}") from error
 
 
@@ -105,7 +106,8 @@ def _parse_labels(text: str) -> Labels:
     """Parse labels such as {app="shop", pod="shop-1"}."""
     content = text[1:-1]
     has_braces = text.startswith("{") and text.endswith("}")
-    if not has_braces or _LABEL.sub("", content).strip():
+    leftover = _LABEL.sub("", content).strip()
+    if not has_braces or leftover:
         raise BadRequest(f"error parsing labels: {text[:100]}")
     return frozenset((name, value) for name, value in _LABEL.findall(content) if value)
 

@@ -24,7 +24,7 @@ class Request:
 
     Args:
         path: the path without its query.
-        body: the body, which is decompressed before an API gets it.
+        body: the body, with its Content-Encoding undone before an API gets it.
         sent_bytes: the size of the body before decompression.
         node: the Kubernetes node that the request comes from.
     """
@@ -45,8 +45,8 @@ class Reply:
         records: the stored records, which the lab will count.
         rejected: the number of rejected requests or items by reason, such as {"batch-size": 1}.
         error: describes a rejection that the status does not show.
-        offered: all lines of the request, also rejected ones. Only Loki's API sets this, because
-            its body may still be compressed, so that the lines cannot be found in it.
+        offered: all lines of the request, also rejected ones, from which the receiver learns which
+            node sent a pod's lines. It defaults to searching the body, but Loki's may be in Snappy.
     """
 
     status: int

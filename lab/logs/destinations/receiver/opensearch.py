@@ -2,6 +2,7 @@
 
 Each output has its own indices, whose names end in its number, so two shippers share neither
 documents nor mappings. An index has one shard, which gives each write the next *sequence number*.
+A `BulkWriter` regroups an output's items into *pages*, which are requests of a limited size.
 After a write, the range of its numbers is queued as unread. When the lab asks for lines, the oldest
 range is searched, and its documents go to the *spool*, the queue from which the lab reads.
 """
@@ -10,6 +11,7 @@ import http.client
 import json
 import threading
 from collections import deque
+from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import partial
@@ -35,7 +37,7 @@ TIMEOUT_S = 300.0
 _INDEX_SETTINGS = {
     "number_of_shards": 1,
     "number_of_replicas": 0,
-    "refresh_interval": -1,  # `_fetch_new_documents` refreshes when it needs to.
+    "refresh_interval": -1,  # `_refresh_if_needed` does this.
     "translog.durability": "async",
 }
 _KEYWORD = {"type": "keyword", "ignore_above": 256, "index": False, "doc_values": False}
@@ -63,6 +65,13 @@ class _Range:
     last: int
     size_bytes: int
 
+    def extended_by(self, later: "_Range") -> "_Range":
+        return replace(self, last=later.last, size_bytes=self.size_bytes + later.size_bytes)
+
+    @property
+    def fits_one_page(self) -> bool:
+        return self.last - self.first < PAGE_ITEMS and self.size_bytes <= PAGE_BYTES
+
 
 class _UnreadRanges:
     """Queues the ranges that were written and not yet read. Any thread may call its methods."""
@@ -84,12 +93,11 @@ class _UnreadRanges:
     def _join_or_append(self, new: _Range) -> None:
         """Extend the last range of the same index, if one search can still return all of it."""
         same_index = (queued for queued in reversed(self._ranges) if queued.index == new.index)
-        if old := next(same_index, None):
-            joined = replace(old, last=new.last, size_bytes=old.size_bytes + new.size_bytes)
-            if joined.last - joined.first < PAGE_ITEMS and joined.size_bytes <= PAGE_BYTES:
-                self._ranges[self._ranges.index(old)] = joined
-                return
-        self._ranges.append(new)
+        previous = next(same_index, None)
+        if previous and previous.extended_by(new).fits_one_page:
+            self._ranges[self._ranges.index(previous)] = previous.extended_by(new)
+        else:
+            self._ranges.append(new)
 
     def pop(self) -> tuple[_Range, int]:
         """Remove the oldest range. Return it with the highest sequence number of its index."""
@@ -115,10 +123,12 @@ class OpenSearch:
 
         self._read_lock = threading.Lock()  # It guards the two collections below.
         self._last_refreshed: dict[str, int] = {}  # Each index is searchable up to this number.
-        self._id_hashes: set[int] = set()  # These documents were already read.
+        # A shipper that sends a document again under its id overwrites it, which gives it a new
+        # sequence number. It must still count once. Hashes take less memory than the ids.
+        self._id_hashes: set[int] = set()
 
     def prepare(self) -> None:
-        """Give all future indices one shard, whose sequence numbers then order their documents."""
+        """Install the template with the settings and mappings of all future indices."""
         mappings = {"dynamic_templates": [{"strings": _STRING_MAPPING}]}
         template = {"settings": _INDEX_SETTINGS, "mappings": mappings}
         body = to_json({"index_patterns": ["*"], "template": template})
@@ -140,19 +150,19 @@ class OpenSearch:
     def _write_page(self, output: int, page: list[Item]) -> Results:
         suffix = f"--output{output}"
         body = b"".join(_encode_item(item, suffix) for item in page)
-        results_by_action: Results = json.loads(self._request("POST", _BULK_PATH, body))["items"]
+        response: Results = json.loads(self._request("POST", _BULK_PATH, body))["items"]
 
-        results: list[dict[str, Any]] = []
-        for result_by_action in results_by_action:
-            results += result_by_action.values()
+        # Each entry has one key, its action: {"index": {"_index": "logs--output0", "_seq_no": 7}}.
+        results = [result for entry in response for result in entry.values()]
         self._unread.add(_written_ranges(output, page, results))
 
         # The shipper sees only its own name of the index.
-        for result in results:
-            result["_index"] = result["_index"].replace(suffix, "")
-        return results_by_action
+        for entry in response:
+            for result in entry.values():
+                result["_index"] = result["_index"].replace(suffix, "")
+        return response
 
-    def read_page(self, spool: Spool) -> bool:
+    def copy_page_to(self, spool: Spool) -> bool:
         """Copy the oldest unread documents to the spool, and return whether more remain.
 
         Raises:
@@ -164,35 +174,32 @@ class OpenSearch:
 
             unread, last_written = self._unread.pop()
             try:
-                spool.add(unread.output, self._fetch_new_documents(unread, last_written))
+                self._refresh_if_needed(unread, last_written)
+                spool.add(unread.output, self._fetch_new_documents(unread))
             except (OpenSearchFailed, BadRequest) as error:
                 self._unread.put_back(unread)
                 raise OpenSearchFailed(str(error)) from error
             return bool(self._unread)
 
-    def _fetch_new_documents(self, unread: _Range, last_written: int) -> list[bytes]:
-        """Fetch the documents in a range. Remember their ids, and skip those seen before."""
-        # A search finds only what was written before the last refresh.
-        path = "/" + quote(unread.index, safe="")
+    def _refresh_if_needed(self, unread: _Range, last_written: int) -> None:
+        """Make a range searchable. One refresh serves all ranges up to `last_written`."""
         if self._last_refreshed.get(unread.index, -1) < unread.last:
-            self._request("POST", f"{path}/_refresh")
+            self._request("POST", f"/{quote(unread.index, safe='')}/_refresh")
             self._last_refreshed[unread.index] = last_written
 
+    def _fetch_new_documents(self, unread: _Range) -> list[bytes]:
+        """Fetch the documents in a range. Remember their ids, and skip those seen before."""
         search = {
             "query": {"range": {"_seq_no": {"gte": unread.first, "lte": unread.last}}},
             "size": unread.last - unread.first + 1,
             "sort": ["_doc"],
             "track_total_hits": False,
         }
-        search_path = f"{path}/_search?allow_partial_search_results=false"
+        search_path = f"/{quote(unread.index, safe='')}/_search?allow_partial_search_results=false"
         response = self._request("POST", search_path, to_json(search))
 
-        # Splitting is ten times as fast as parsing. No document contains `hit_start`, because no
-        # shipper learns the index's real name.
-        hit_start = f'{{"_index":"{unread.index}","_id":'.encode()
         documents = []
-        for hit in response.split(hit_start)[1:]:
-            document_id, _, source = hit.partition(b',"_source":')
+        for document_id, source in _split_hits(response, unread.index):
             id_hash = hash((unread.index, document_id))
             if id_hash not in self._id_hashes:
                 self._id_hashes.add(id_hash)
@@ -217,6 +224,19 @@ class OpenSearch:
         return answer
 
 
+def _split_hits(response: bytes, index: str) -> Iterator[tuple[bytes, bytes]]:
+    """Yield the id and the source of each hit. Splitting is ten times as fast as parsing.
+
+    A hit looks like {"_index":"logs--output0","_id":"a","_source":{...},"sort":[0]}. The source
+    keeps the bytes after it, which do no harm, because the lab only searches it for its lines.
+    """
+    # No document contains this text, because no shipper learns the index's real name.
+    hit_start = f'{{"_index":"{index}","_id":'.encode()
+    for hit in response.split(hit_start)[1:]:
+        document_id, _, source = hit.partition(b',"_source":')
+        yield document_id, source
+
+
 def _written_ranges(output: int, items: list[Item], results: list[dict[str, Any]]) -> list[_Range]:
     """Return a range for each index. An index has one writer, so the numbers are consecutive."""
     ranges: dict[str, _Range] = {}
@@ -225,9 +245,8 @@ def _written_ranges(output: int, items: list[Item], results: list[dict[str, Any]
         if number is None or result.get("result") == "noop":  # The item has stored nothing.
             continue
         index = result["_index"]
-        so_far = ranges.get(index) or _Range(output, index, number, number, size_bytes=0)
-        size_bytes = so_far.size_bytes + len(item.source)
-        ranges[index] = _Range(output, index, so_far.first, number, size_bytes)
+        written = _Range(output, index, first=number, last=number, size_bytes=len(item.source))
+        ranges[index] = ranges[index].extended_by(written) if index in ranges else written
     return list(ranges.values())
 
 

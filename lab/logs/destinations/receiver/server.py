@@ -1,11 +1,13 @@
 """Runs the *receiver*, which takes the shippers' lines and keeps them until the lab counts them.
 
-One port serves the shippers' requests, which come through HAProxy or the Collector, and another
-serves the lab. Two more threads talk to that proxy: one reads its log of rejections, and one tells
-it the faults that the lab has injected. An `output` is the number of one output of a shipper.
+    shipper -> HAProxy (the proxy) -> for OTLP, the Collector -> receiver <- lab
+
+The shippers' requests and those of the lab have separate ports. Two more threads talk to the proxy:
+one reads its log, and one tells it the *faults* that the lab has injected, such as "answer the node
+worker2 with 503". An `output` is the number of one output of a shipper.
 """
 
-# The pod has no Clock.
+# The lab bans the functions of `time` in favour of its Clock, but this pod has only this package.
 # ruff: noqa: TID251
 
 import contextlib
@@ -36,7 +38,7 @@ from lab.logs.destinations.receiver.settings import (
 
 FAULT_POLL_S = 0.05
 _LOG_ENTRY = re.compile(r"([0-9]+) (\S+) (\S+) (.*)")
-"""The proxy logs a rejection as OUTPUT NODE GRPC_STATUS DESCRIPTION."""
+"""The proxy logs OUTPUT NODE GRPC_STATUS DESCRIPTION: `0 worker2 8 POST /Export got the ...`."""
 
 
 class _Handler(BaseHTTPRequestHandler):
@@ -54,7 +56,7 @@ class _Handler(BaseHTTPRequestHandler):
             super().handle()
 
     def log_message(self, *_: Any) -> None:
-        """Log nothing, because a shipper on the core node would ship these lines and cause more."""
+        """Log nothing, because a shipper on this node would ship these lines and cause more."""
 
     def _answer(self) -> Reply:
         raise NotImplementedError
@@ -89,20 +91,20 @@ class _LabHandler(_Handler):
 
 class _ShipperHandler(_Handler):
     def _answer(self) -> Reply:
-        header = self.headers.get
-        output = int(header(OUTPUT_HEADER, "0"))
-        node = header(NODE_HEADER, "")
-        length = header("Content-Length", "")
+        output = int(self.headers.get(OUTPUT_HEADER, "0"))
+        node = self.headers.get(NODE_HEADER, "")
+        length = self.headers.get("Content-Length", "")
         try:
-            body = read_body(self.rfile, length, header("Transfer-Encoding", ""))
+            body = read_body(self.rfile, length, self.headers.get("Transfer-Encoding", ""))
         except BadRequest as error:
             self.close_connection = True  # The rest of the body may still be in the stream.
             return self._receiver.reject_unread_body(output, node, error)
 
         path = self.path.partition("?")[0]
-        request = Request(self.command, path, body, header("Content-Type", "").lower(), node=node)
-        encoding = header("Content-Encoding", "").lower()
-        fault = header(FAULT_HEADER, NO_FAULT)
+        content_type = self.headers.get("Content-Type", "").lower()
+        request = Request(self.command, path, body, content_type, node=node)
+        encoding = self.headers.get("Content-Encoding", "").lower()
+        fault = self.headers.get(FAULT_HEADER, NO_FAULT)
         return self._receiver.answer_shipper(output, request, encoding, fault)
 
 
@@ -111,32 +113,36 @@ class _Server(ThreadingHTTPServer):
 
 
 def _follow_proxy_log(observations: Observations, log: socket.socket) -> NoReturn:
-    """Note the rejections that the receiver does not see, and that the proxy therefore logs."""
+    """Note the errors that never reach the receiver: failed handshakes, and the Collector's."""
     while True:
         line = log.recv(2048).decode(errors="replace")
         if entry := _LOG_ENTRY.match(line):
             output, node, grpc_status, description = entry.groups()
-            observations.keep_first_error(int(output), description)
-            if grpc_status == str(apis.GRPC_RESOURCE_EXHAUSTED):
-                observations.count_rejections(int(output), node, "batch-size")
+            observations.keep_first_rejection(int(output), description)
+            if grpc_status == str(apis.GRPC_RESOURCE_EXHAUSTED):  # The message was too large.
+                observations.count_rejections(int(output), node, {"batch-size": 1})
 
 
 def _follow_faults(settings: ReceiverSettings) -> NoReturn:
-    """Copy the injected rejections from their folder to the proxy's map.
-
-    A fault is a file such as worker2.503, so that the lab can heal it whatever state the pod is in.
-    """
+    """Keep the proxy's map from nodes to faults equal to the files in the faults' folder."""
     applied = dict.fromkeys(settings.nodes, NO_FAULT)
     while True:
         with contextlib.suppress(OSError):  # The proxy has not started, or is frozen.
-            files = sorted(Path(settings.faults_folder).glob("*.*"))
-            injected = dict(file.name.rsplit(".", 1) for file in files)
+            injected = _read_faults(Path(settings.faults_folder))
             for node in settings.nodes:
                 fault = injected.get(node, NO_FAULT)
                 if fault != applied[node]:
                     _set_proxy_fault(settings, node, fault)
                     applied[node] = fault
         time.sleep(FAULT_POLL_S)
+
+
+def _read_faults(folder: Path) -> dict[str, str]:
+    """Return {"worker2": "503"} if the folder has the file worker2.503.
+
+    Faults are files, so that the lab can remove one whatever state the pod is in.
+    """
+    return dict(file.name.rsplit(".", 1) for file in sorted(folder.glob("*.*")))
 
 
 def _set_proxy_fault(settings: ReceiverSettings, node: str, fault: str) -> None:

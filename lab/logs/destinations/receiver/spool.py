@@ -2,7 +2,7 @@
 
 The records of one request form a numbered *batch*. The lab asks for the batches after the last
 number that it has counted. Only that request deletes the earlier batches, so a lost reply loses
-no line.
+no line. Each line of a test has an *id*, such as line:writer-a:17, by which the lab counts it.
 """
 
 import base64
@@ -18,7 +18,7 @@ from lab.logs.destinations.receiver.observations import LINE_ID
 PAGE_BYTES = 8 * 2**20
 """The lab counts a page of this size in about 0.1 s, and checks its time-out between pages."""
 SAMPLE_BYTES = 400
-"""If no record of a batch has a line's id, this much of the first is kept for the error message."""
+"""If no record of a batch has a line's id, the lab shows the user this much of the first one."""
 
 
 class _Batch(NamedTuple):
@@ -52,7 +52,10 @@ class Spool:
 
         # The lab recognises a line that is repeated within one record by finding more ids than
         # records. Records without an id would hide that, so they are left out.
-        kept = list(filter(LINE_ID.search, records)) or [records[0][:SAMPLE_BYTES]]
+        kept = list(filter(LINE_ID.search, records))
+        if not kept:
+            kept = [records[0][:SAMPLE_BYTES]]
+
         # With a line break between them, two records would look like lines that a shipper joined.
         payload = b"\0".join(kept)
         compressed = bytes(cramjam.snappy.compress_raw(payload))
@@ -61,7 +64,7 @@ class Spool:
             number = next(self._numbers)
             self._batches.append(_Batch(number, output, len(kept), len(payload), compressed))
 
-    def read(self, after: int) -> tuple[list[dict[str, Any]], bool]:
+    def acknowledge_and_read(self, after: int) -> tuple[list[dict[str, Any]], bool]:
         """Delete the batches up to `after`. Return a page of batches, and whether more follow."""
         with self._lock:
             while self._batches and self._batches[0].number <= after:
