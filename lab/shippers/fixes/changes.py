@@ -1,7 +1,8 @@
 """Reads the user's files exactly, and renders an input with new texts for some of them.
 
 A patch must keep every byte that it does not mean to change, so files are read with their byte
-order mark and line ends. To check a patch, the input is rendered as if it had been written.
+order mark and line ends. To check a patch, the input is rendered as if it had been written. If no
+change of the files passes that check, the caller raises `NotExpressible`.
 """
 
 import codecs
@@ -19,6 +20,7 @@ from lab.logs.inputs.wrappers.renderer import FindProgram
 
 Changes = dict[Path, str]
 """This holds the new text of each changed or new file, before anything is written."""
+
 FindDifferences = Callable[[Changes], list[str]]
 """This renders the input with changes, and describes each difference from the intended result."""
 
@@ -43,7 +45,6 @@ class NotExpressible(Exception):
 
     @classmethod
     def of_differences(cls, differences: list[str]) -> Self:
-        """Return the error for changes that do not render the intended objects."""
         examples = " ".join(differences[:3]).removesuffix(".")
         return cls(f"the edited files do not give the intended objects ({examples})")
 
@@ -100,7 +101,8 @@ def render_with(
     """Return the objects that an input would have after the changes, without writing any file.
 
     For a chart without a wrapper, each new file is a further values file after the user's own. The
-    program helmfile, which fills in the templates of a helmfile, does not see the changes.
+    program helmfile, which fills in the templates of a helmfile, reads from disk, so an edit of a
+    file that only it reads has no effect here.
 
     Raises:
         Refused: the changed input cannot be read or rendered.

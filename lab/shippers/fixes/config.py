@@ -30,9 +30,10 @@ class ShipperConfig:
         program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
         container: the shipper's container, in a copy of the draft whose objects have namespaces.
         files: the config files that the program reads, with the main file first.
-        settings: what the files say, with the lab's values for variables that are not set.
+        settings: a summary for any program, such as its topics and its folders for state.
         variables: the variables that the program sees, with those of `--set`.
-        tree: the merged settings, or None if the lab cannot edit this program's config.
+        tree: each setting with its place in the files, from which edits are made. It is None if
+            the lab cannot edit this program's config.
         image: the image that the user deploys. A config file alone has that of `--image`, or none.
         is_named: whether the input gives its name and its namespace, so that neither is a guess.
     """
@@ -53,6 +54,11 @@ class ShipperConfig:
         return self.tree
 
 
+def made_up_namespace(name: str) -> str:
+    """Return the namespace that the lab gives a deployment whose input names none."""
+    return f"shipper-{name}"
+
+
 def copy_draft(draft: Draft) -> Draft:
     """Return a draft that can be changed without changing the given one."""
     return replace(
@@ -71,20 +77,20 @@ def read_config(draft: Draft, source: ShipperInput) -> ShipperConfig:
     Raises:
         Refused: the lab cannot test this input.
     """
-    as_written = copy_draft(draft)
-    selection.remove_generated_objects(as_written)
-    assign_namespaces(as_written, source.namespace)
+    namespaced = copy_draft(draft)
+    selection.remove_generated_objects(namespaced)
+    assign_namespaces(namespaced, source.namespace)
 
     # `find_shipper` adds missing variables and files to the draft, so it gets a copy of its own.
-    searched = copy_draft(as_written)
-    if draft.kind != "chart":
-        _set_variables_everywhere(searched, source)
-    shipper = find_shipper(searched, source, kafka_only=False)
-    container = _same_container_in(as_written, shipper.container)
+    scratch = copy_draft(namespaced)
+    if draft.kind != "chart":  # For a chart, `--set` gives values, which Helm has already used.
+        _set_variables_everywhere(scratch, source)
+    shipper = find_shipper(scratch, source, kafka_only=False)  # A fix may be for any destination.
+    container = _same_container_in(namespaced, shipper.container)
 
     is_config_alone = draft.kind == "config"
     is_name_guessed = is_config_alone or (draft.release and draft.release.is_name_guessed)
-    is_namespace_guessed = container.namespace == f"shipper-{draft.name}"
+    is_namespace_guessed = container.namespace == made_up_namespace(draft.name)
     return ShipperConfig(
         program=shipper.program,
         container=container,
@@ -106,7 +112,6 @@ def _set_variables_everywhere(draft: Draft, source: ShipperInput) -> None:
 
 
 def _same_container_in(draft: Draft, container: Container) -> Container:
-    """Return the container of `draft` that corresponds to a container in a copy of it."""
     wanted = identity(container.workload)
     workload = next(item for item in draft.objects if identity(item) == wanted)
     specs = pod_spec(workload)["containers"]

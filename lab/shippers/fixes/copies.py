@@ -35,10 +35,12 @@ def separate_copy(draft: Draft, source: ShipperInput, name: str) -> Draft:
     edits = prefix_topics(original, f"{name}.") + separate_state(original, name)
     config = read_config(apply_edits(draft, source, edits), source)
 
+    # `config` is private to this call, and `pod` is a part of `copy`. All are changed in place.
     copy = config.container.draft
     pod = config.container.pod
     _rename_state_volumes(config, name)
-    _free_host_ports(pod, copy.substitutions)
+    if _remove_host_ports(pod):
+        copy.substitutions.append("Its pods use no port of the node.")
     _rename_cluster_objects(copy.objects, pod, name)
     _rename_namespaces(copy.objects, config.container.namespace, name)
 
@@ -46,7 +48,7 @@ def separate_copy(draft: Draft, source: ShipperInput, name: str) -> Draft:
         "It has its own namespace, topics and folders on the nodes, "
         "because its other versions run beside it."
     )
-    return replace(copy, name=name, namespace="")
+    return replace(copy, name=name, namespace="")  # Each object now names its own namespace.
 
 
 def _rename_state_volumes(config: ShipperConfig, name: str) -> None:
@@ -61,13 +63,14 @@ def _rename_state_volumes(config: ShipperConfig, name: str) -> None:
             volume["hostPath"]["path"] = f"{path}-{name}"
 
 
-def _free_host_ports(pod: Object, substitutions: list[str]) -> None:
-    """Remove the pod's use of the node's ports, which only one copy could have."""
-    removed = [pod.pop("hostNetwork", None)]
+def _remove_host_ports(pod: Object) -> bool:
+    """Remove the node's ports, which only one copy could have. Return whether the pod used any."""
+    used_any = bool(pod.pop("hostNetwork", None))
     for spec in containers(pod):
-        removed += [port.pop("hostPort", None) for port in spec.get("ports", ())]
-    if any(removed):
-        substitutions.append("Its pods use no port of the node.")
+        for port in spec.get("ports", ()):
+            if port.pop("hostPort", None):
+                used_any = True
+    return used_any
 
 
 def _rename_cluster_objects(objects: list[Object], pod: Object, name: str) -> None:
@@ -89,15 +92,20 @@ def _rename_cluster_objects(objects: list[Object], pod: Object, name: str) -> No
 
 def _rename_namespaces(objects: list[Object], shipper_namespace: str, name: str) -> None:
     """Rename the shipper's namespace to `shipper-NAME`, and others to `shipper-NAME-1`, etc."""
-    holders = [item["metadata"] for item in objects]
-    for binding in _role_bindings(objects):
-        holders += binding.get("subjects", ())
-    references = [(holder, "namespace") for holder in holders if holder.get("namespace")]
-    references += [(item["metadata"], "name") for item in objects if item["kind"] == "Namespace"]
-
     new_names = {shipper_namespace: f"shipper-{name}"}
-    for holder, key in references:
-        holder[key] = new_names.setdefault(holder[key], f"shipper-{name}-{len(new_names)}")
+
+    def renamed(namespace: str) -> str:
+        if namespace not in new_names:
+            new_names[namespace] = f"shipper-{name}-{len(new_names)}"
+        return new_names[namespace]
+
+    subjects = [item for binding in _role_bindings(objects) for item in binding.get("subjects", ())]
+    for holder in [item["metadata"] for item in objects] + subjects:
+        if holder.get("namespace"):
+            holder["namespace"] = renamed(holder["namespace"])
+    for item in objects:
+        if item["kind"] == "Namespace":
+            item["metadata"]["name"] = renamed(item["metadata"]["name"])
 
 
 def _role_bindings(objects: list[Object]) -> list[Object]:

@@ -13,14 +13,14 @@ from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, SetSecurityContext
 from lab.shippers.fixes.text.config_text import parse_config
-from lab.shippers.fixes.text.trees import value_at
+from lab.shippers.fixes.text.trees import Action, value_at
 from lab.shippers.fixes.text.yaml_text import parse_yaml
 
 _NAMED_BY_KEY = ("receivers", "processors", "exporters", "extensions", "connectors", "pipelines")
 """In these sections of the Collector's config, each key is the name of a component."""
 
 
-def edit_lines(config: ShipperConfig, edit: Edit) -> list[str]:
+def describe_edit(config: ShipperConfig, edit: Edit) -> list[str]:
     """Return a line for each setting that an edit changes."""
     match edit:
         case ConfigEdit():
@@ -47,7 +47,7 @@ def changed_settings(config: ShipperConfig, edits: Sequence[Edit]) -> list[str]:
     lines = []
     for index, edit in enumerate(edits):
         if not any(_are_for_same_setting(edit, later) for later in edits[index + 1 :]):
-            lines += edit_lines(config, edit)
+            lines += describe_edit(config, edit)
     return lines
 
 
@@ -60,6 +60,7 @@ def _are_for_same_setting(first: Edit, second: Edit) -> bool:
 
 @lru_cache(maxsize=8)
 def _parse(program: str, text: str, *, is_list: bool) -> Any:
+    """Parse a config file. One that is a list as a whole holds further inputs of Filebeat."""
     return parse_yaml(text) if is_list else parse_config(program, text)
 
 
@@ -73,34 +74,37 @@ def _split_off_component(tree: Any, path: KeyPath) -> tuple[str, KeyPath]:
         ("service", "flush")                 ->  "service", ("flush",)
     """
     for depth, key in enumerate(path):
-        # A file that is a list as a whole holds further inputs of Filebeat.
         group = str(path[depth - 1]) if depth > 0 else "inputs"
-        kind = (
-            group.rpartition(".")[2].lower().removesuffix("s")
-        )  # "filebeat.inputs" gives "input".
-        rest = path[depth + 1 :]
-
+        siblings = value_at(tree, path[:depth])
         if isinstance(key, str) and group in _NAMED_BY_KEY:
-            return f"{kind} {key}", rest
-        components = value_at(tree, path[:depth])
-        if isinstance(key, int) and isinstance(value_at(components, (key,)), dict):
-            return f"{kind} {_name_of_item(components, key)}", rest
+            name = key
+        elif isinstance(key, int) and isinstance(value_at(siblings, (key,)), dict):
+            name = _name_of_item(siblings, key)
+        else:
+            continue
+        return f"{_singular(group)} {name}", path[depth + 1 :]
 
     if path[0] == "service":
         return "service", path[1:]
     return "config", path
 
 
+def _singular(group: str) -> str:
+    """Return "input" for "filebeat.inputs"."""
+    last_word = group.rpartition(".")[2]
+    return last_word.lower().removesuffix("s")
+
+
 def _name_of_item(components: list[Any], index: int) -> str:
     """Return a component's plugin, with what tells it from the others: "tail (k8s-logs)"."""
     settings = {str(key).lower(): value for key, value in components[index].items()}
-    plugin = _plugin_of(components[index]) or index + 1
+    plugin = _plugin_of(components[index])
 
     label = settings.get("alias") or settings.get("id")
-    is_ambiguous = sum(_plugin_of(component) == plugin for component in components) > 1
-    if is_ambiguous and not label:
+    if plugin and not label and [*map(_plugin_of, components)].count(plugin) > 1:
         label = settings.get("tag") or settings.get("match")
-    return f"{plugin} ({label})" if label else f"{plugin}"
+    name = str(plugin or index + 1)
+    return f"{name} ({label})" if label else name
 
 
 def _plugin_of(component: Any) -> Any:
@@ -110,7 +114,7 @@ def _plugin_of(component: Any) -> Any:
     return None
 
 
-def _describe(action: str, keys: KeyPath, value: Any) -> Iterator[str]:
+def _describe(action: Action, keys: KeyPath, value: Any) -> Iterator[str]:
     """Yield the words for an edit within a component. A mapping gives one entry for each key."""
     if action == "set" and isinstance(value, Mapping) and value:
         for key, item in value.items():
@@ -118,14 +122,15 @@ def _describe(action: str, keys: KeyPath, value: Any) -> Iterator[str]:
         return
 
     name = ".".join(map(str, keys))
-    if action == "set":
-        words = f"{name} {_one_line(value)}"
-    elif action == "remove":
-        words = f"remove {name}"
-    elif action == "append":
-        words = f"add {_one_line(value)} to {name}"
-    else:
-        words = f"remove {_one_line(value)} from {name}"
+    match action:
+        case "set":
+            words = f"{name} {_one_line(value)}"
+        case "remove":
+            words = f"remove {name}"
+        case "append":
+            words = f"add {_one_line(value)} to {name}"
+        case "drop":
+            words = f"remove {_one_line(value)} from {name}"
     yield words.strip()
 
 

@@ -3,7 +3,7 @@
 An *edit* changes one setting of a shipper's config (`ConfigEdit`), or one field of its pod. A *fix*
 holds the edits that remove one cause of lost lines: "disk-buffer", for example, sets Fluent Bit's
 `storage.path` and adds a volume for it. A *choice* is a cost that some fixes have, and that the
-user must accept with `--allow`.
+user must accept with `--allow`. A fix that adds a buffer also says how long an outage it can hold.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -114,21 +114,19 @@ class Fix:
     Any subset of a deployment's fixes gives a valid config. An edit that two fixes need is
     therefore in both.
 
+    A fix without edits only explains the loss. Either the user must make the change (`is_manual`),
+    or the image is older than `version_min`, or no setting helps.
+
     Args:
-        name: identifies the fix among those of its program.
         scenarios: the scenarios in which this cause can lose lines. A scenario is one tested fault.
         cause: a sentence that tells the user why lines are lost.
-        edits: the changes. There are none if no setting helps.
-        note: the fix's price or limit, or what to do if no setting helps. It also names any
-            batching step that the fix removes.
+        note: the fix's price and side effects or, without edits, what the user can do.
         choices: what the user must allow.
         buffer_bytes: the limit of the buffer that the fix adds or enlarges, or 0.
         outage_limits: what else ends the outage that this buffer can hold.
         version_min: the oldest version of the program that has these settings, or None for any.
-            If the image is older, the fix has no edits.
         untested: descriptions of further edits that are advisable, but that no test can prove,
             such as "output kafka: required_acks -1". They are left out of the patch.
-        is_manual: whether the user must make the change by hand, as the note explains.
     """
 
     name: str
@@ -145,7 +143,7 @@ class Fix:
 
 
 def merge_fixes(fixes: Sequence[Fix]) -> Fix:
-    """Return the first fix with the edits, notes and choices of all of them."""
+    """Return the first fix with the edits, notes and choices of all. Its other fields stay."""
     return replace(
         fixes[0],
         edits=tuple(edit for fix in fixes for edit in fix.edits),

@@ -59,13 +59,15 @@ def apply_edits(draft: Draft, source: ShipperInput, edits: Sequence[Edit]) -> Dr
     """
     config = read_config(draft, source)
     edited = copy_draft(draft)
+    # These are parts of `edited`, which is changed through them. `config` has copies of its own.
     objects = _objects_by_assigned_identity(edited, source)
     workload = objects[identity(config.container.workload)]
 
     for edit in edits:
         if isinstance(edit, ConfigEdit):
             place = config_place(config, edit.file)
-            texts = objects[identity(place.holder)][place.field]
+            holder = objects[identity(place.holder)]
+            texts = holder[place.field]
             texts[place.key] = edit_config(config.program, texts[place.key], [edit])
         else:
             for change in pod_changes(config, edit):
@@ -83,8 +85,8 @@ def _objects_by_assigned_identity(
 ) -> dict[tuple[str, str, str], Object]:
     """Return a draft's objects by the kind, namespace and name that they have in `read_config`.
 
-    That function fills in missing namespaces, which must not end up in the draft. So the namespaces
-    are assigned to copies, and each copy leads back to its original.
+    That function removes generated objects and fills in missing namespaces, which must not happen
+    to the draft. So both steps are repeated on copies, and each copy leads back to its original.
     """
     assigned = copy_draft(draft)
     pairs = zip(assigned.objects, draft.objects, strict=True)
@@ -97,6 +99,7 @@ def _objects_by_assigned_identity(
 
 
 def _with_pod_of(config: ShipperConfig, workload: Object) -> ShipperConfig:
+    """Return the config with an edited workload's pod. It keeps its own metadata and namespace."""
     old = config.container
     spec = pod_spec(workload)["containers"][_container_index(old)]
     container = Container(old.draft, old.workload | {"spec": workload["spec"]}, spec)
@@ -113,10 +116,10 @@ def config_place(config: ShipperConfig, file: str) -> ConfigPlace:
         Refused: the input does not have this file.
     """
     container = config.container
-    if key := container.keys_by_path().get(posixpath.normpath(file)):
-        holder = container.draft.find(key.kind, container.namespace, key.name)
-        if holder and key.key in container.entries(key.kind, key.name):
-            return ConfigPlace(holder, text_field(key.kind), key.key)
+    if origin := container.keys_by_path().get(posixpath.normpath(file)):
+        holder = container.draft.find(origin.kind, container.namespace, origin.name)
+        if holder and origin.key in container.entries(origin.kind, origin.name):
+            return ConfigPlace(holder, text_field(origin.kind), origin.key)
 
     cause = "it comes from no ConfigMap or Secret of the input"
     raise Refused(f"change {file}", cause, "add the object that holds it to the input")
@@ -132,11 +135,11 @@ def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[PodFieldChange]:
     container = config.container
     match edit:
         case AddVolume():
-            return _add_volume(container, edit)
+            return _volume_changes(container, edit)
         case AddArgument():
-            return _add_argument(container, edit.argument)
+            return _argument_changes(container, edit.argument)
         case AddVariable():
-            return _add_variable(container, plain_copy(edit.entry))
+            return _variable_changes(container, plain_copy(edit.entry))
         case SetSecurityContext():
             keys = ("securityContext", edit.field)
             if are_equal(value_at(container.spec, keys), edit.value):
@@ -144,14 +147,14 @@ def pod_changes(config: ShipperConfig, edit: PodEdit) -> list[PodFieldChange]:
             return [PodFieldChange("set", _path_in(container, *keys), edit.value)]
 
 
-def _add_volume(container: Container, edit: AddVolume) -> list[PodFieldChange]:
-    source = plain_copy(edit.source)
+def _volume_changes(container: Container, edit: AddVolume) -> list[PodFieldChange]:
+    volume_source = plain_copy(edit.source)
     addition = f"the volume {edit.name}"
 
     mount_path = posixpath.normpath(edit.mount_path)
     existing_mount = container.mount_of(mount_path)
     if existing_mount.path == mount_path:
-        if _has_fields(existing_mount.volume, source):
+        if _has_fields(existing_mount.volume, volume_source):
             return []
         cause = f"another volume is mounted at {mount_path}"
         raise _cannot_add(container, addition, cause, "mount that volume at another path")
@@ -159,17 +162,17 @@ def _add_volume(container: Container, edit: AddVolume) -> list[PodFieldChange]:
     add_mount = PodFieldChange("append", _path_in(container, "volumeMounts"), edit.mount)
     for volume in container.pod.get("volumes") or ():
         if volume["name"] == edit.name:
-            if _has_fields(volume, source):
+            if _has_fields(volume, volume_source):
                 return [add_mount]
             cause = "another volume has this name"
             raise _cannot_add(container, addition, cause, "rename that volume")
     return [
-        PodFieldChange("append", (*POD_PATH, "volumes"), {"name": edit.name, **source}),
+        PodFieldChange("append", (*POD_PATH, "volumes"), {"name": edit.name, **volume_source}),
         add_mount,
     ]
 
 
-def _add_argument(container: Container, argument: str) -> list[PodFieldChange]:
+def _argument_changes(container: Container, argument: str) -> list[PodFieldChange]:
     addition = f"the argument {argument}"
     words = [*(container.spec.get("command") or ()), *(container.spec.get("args") or ())]
     if argument in words:
@@ -192,7 +195,7 @@ def _add_argument(container: Container, argument: str) -> list[PodFieldChange]:
     return [PodFieldChange("append", _path_in(container, "args"), argument)]
 
 
-def _add_variable(container: Container, entry: Object) -> list[PodFieldChange]:
+def _variable_changes(container: Container, entry: Object) -> list[PodFieldChange]:
     name = entry["name"]
     variables = container.spec.get("env") or ()
     existing = [variable for variable in variables if variable["name"] == name]

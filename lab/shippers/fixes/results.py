@@ -13,11 +13,11 @@ PATCH_FILE = "fix.patch"
 
 FixOutcome = Literal["fixed", "partly fixed", "no fix", "no loss", "unknown"]
 EXIT_CODES: dict[FixOutcome, int] = {
-    "fixed": 0,
-    "no loss": 0,
-    "partly fixed": 1,
-    "unknown": 3,
-    "no fix": 6,
+    "fixed": 0,  # The patched deployment passes the scenarios.
+    "no loss": 0,  # The original already passes them.
+    "partly fixed": 1,  # The patch helps, but does not pass them all.
+    "unknown": 3,  # The tests allow no conclusion.
+    "no fix": 6,  # Lines are lost, and no patch is offered.
 }
 
 
@@ -31,8 +31,8 @@ class Pair(_Stored):
     Args:
         missing_with: the missing lines of the deployment with the fix.
         missing_without: the missing lines of the deployment without the fix.
-        stuck_without: whether the deployment without the fix was stuck.
-        harm_without: the harm that only the deployment without the fix did.
+        stuck_without: whether the deployment without the fix had stopped delivering.
+        harm_without: damage besides lost lines that only the deployment without the fix did.
         saturated: whether the machine had no CPU to spare for a while, so that a faster one might
             have lost less.
         test: the subfolder with the test in which the two ran.
@@ -60,7 +60,7 @@ class TriedFix(_Stored):
         note: the fix's price or limit, or what to do if no setting helps.
         choices: what the user must allow.
         scenarios: the scenarios in which this cause can lose lines.
-        pairs: the scenarios that lost more without the fix.
+        pairs: the comparisons in which more lines were lost without the fix.
         worse: the scenarios that the fix made worse than the original.
     """
 
@@ -89,6 +89,7 @@ class FixResult(_Stored):
         diff: the text of the patch without secrets, or empty if none is offered.
         settings: a short line for each setting that the patch changes.
         notes: sentences about the patch, such as that it is a kustomize patch, and why.
+        fixes: all fixes that the lab has considered, also those that are not in the patch.
         worse: the scenarios in which the patched deployment lost more, or did harm.
         buffer_bytes: the smallest limit of a buffer that the patch adds, or 0.
         rate_bytes_per_s: the rate of records on one node for which `outage_s` holds.

@@ -38,10 +38,12 @@ def read_user_lines(
     taken as the author of everything: there is no vendor's chart, or a file cannot be read again.
     """
     release = draft.release
-    if release is None or "-" in (source.path, *source.values):
+    uses_standard_input = "-" in (source.path, *source.values)
+    if release is None or uses_standard_input:
         return None
     own_chart = own_chart_folder(release)
-    if own_chart and not any(own_chart.glob("charts/*.tgz")):  # It has no vendor's subchart.
+    has_vendor_chart = own_chart is None or any(own_chart.glob("charts/*.tgz"))
+    if not has_vendor_chart:
         return None
 
     try:
@@ -61,6 +63,7 @@ def _user_files(release: Release, own_chart: Path | None, read_files: Sequence[P
     chart_path = real_path(Path(release.chart))
     outside_chart = [file for file in read_files if not file.is_relative_to(chart_path)]
     existing = [file for file in outside_chart if file.exists()]
+    # Pipes stay in the list, so that the caller notices that it cannot read them again.
     files = [file for file in existing if not file.is_dir()]
     if own_chart:
         chart_files = [file for file in own_chart.rglob("*") if file.suffix in _CHART_SUFFIXES]
@@ -68,7 +71,7 @@ def _user_files(release: Release, own_chart: Path | None, read_files: Sequence[P
     return files
 
 
-def sets_limit(lines: Sequence[str], limit: Setting) -> bool:
+def may_be_user_limit(lines: Sequence[str], limit: Setting) -> bool:
     """Return whether one of the user's lines may be the source of a limit.
 
     For the limit `Retry_Limit 5`, that is a line with its name in any spelling, such as
@@ -76,18 +79,23 @@ def sets_limit(lines: Sequence[str], limit: Setting) -> bool:
     """
     if "${" in str(limit.value):  # The variable's value can come from anywhere.
         return True
+    return _mentions_name(lines, str(limit.path[-1])) or _assigns_number(lines, limit)
 
-    # A limit named `enabled` is always a switch for retries, so look for "retry" or "retries".
-    key = str(limit.path[-1]).removeprefix("rdkafka.")
-    name = "retr" if key == "enabled" else _only_letters(key)
-    if any(name in _only_letters(line) for line in lines):
-        return True
 
-    number = re.match(r"[0-9]+", limit.text("tuning"))
+def _mentions_name(lines: Sequence[str], key: str) -> bool:
+    # A limit named `enabled` is the switch for retries, so look for "retry" or "retries". Fluent
+    # Bit puts `rdkafka.` before Kafka's options, which a chart's value may leave out.
+    name = "retr" if key == "enabled" else _only_letters(key.removeprefix("rdkafka."))
+    return any(name in _only_letters(line) for line in lines)
+
+
+def _assigns_number(lines: Sequence[str], limit: Setting) -> bool:
+    """Look for `key: 5`, `key: "5m"` or `key=5`, if the limit starts with the number 5."""
+    number = re.match(r"[0-9]+", limit.text(role="tuning"))
     if not number:
         return False
-    assigns_number = re.compile(rf"""(?::\s|=)\s*["']?{number[0]}(?![0-9.])""")
-    return any(assigns_number.search(line) for line in lines)
+    assignment = re.compile(rf"""(?::\s|=)\s*["']?{number[0]}(?![0-9.])""")
+    return any(assignment.search(line) for line in lines)
 
 
 def _only_letters(text: str) -> str:

@@ -13,37 +13,40 @@ from lab.logs.image_versions import image_version, is_lower_bound, parse_version
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 
-# To join long lines, the Collector, Fluent Bit and Filebeat need these versions.
-CONTAINER_OPERATOR = "0.101.0"
-MULTILINE_PARSER = "1.8.0"
-FILESTREAM_PARSERS = "7.17.0"
+# These versions can join the pieces of a long line.
+CONTAINER_OPERATOR_VERSION = "0.101.0"  # The OpenTelemetry Collector.
+MULTILINE_PARSER_VERSION = "1.8.0"  # Fluent Bit.
+FILESTREAM_PARSERS_VERSION = "7.17.0"  # Filebeat.
 
-_OLDEST_PATCHABLE = {
+_OLDEST_VERSION_BY_PROGRAM = {
     "fluent-bit": "1.6.0",
     "otel-collector": "0.96.0",
-    "filebeat": FILESTREAM_PARSERS,
+    "filebeat": "7.17.0",
 }
-_NEWER_SETTINGS = {
+"""The lab patches no older version."""
+
+# An edit needs a later version if a pattern occurs in its lower-case text. That is a command-line
+# argument, or a path and a value such as "pipeline.outputs.0.retry_limit no_limits".
+_VERSION_BY_PATTERN = {
     "fluent-bit": {
-        r"retry_limit no_limits|multiline\.parser": MULTILINE_PARSER,
+        r"retry_limit no_limits": "1.8.0",
+        r"multiline\.parser": MULTILINE_PARSER_VERSION,
         r"scheduler\.cap": "1.8.7",
         r"rdkafka\.batch\.size": "1.9.0",
         r"emitter_storage\.type": "1.9.10",
     },
     "otel-collector": {
-        r"operators": CONTAINER_OPERATOR,
+        r"operators": CONTAINER_OPERATOR_VERSION,  # The fixes edit no other type of operator.
         r"stanza\.synchronouslogemitter": "0.122.0",
         r"block_on_overflow": "0.123.0",
         r"sending_queue\.(?:sizer|batch)": "0.130.0",
     },
     "filebeat": {},
 }
-"""An edit needs a version if the pattern occurs in its lower-case text, which is a command-line
-argument or a setting such as "pipeline.outputs.0.retry_limit no_limits"."""
 
 
 def version_needed(program: str, fix: Fix) -> str | None:
-    """Return the oldest version of a program that supports a fix, or None if any version does."""
+    """Return the oldest version that supports a fix. Only a fix without edits can give None."""
     versions = [fix.version_min]
     for edit in fix.edits:
         versions += _versions_for(program, edit)
@@ -51,7 +54,7 @@ def version_needed(program: str, fix: Fix) -> str | None:
 
 
 def _versions_for(program: str, edit: Edit) -> list[str]:
-    versions = [_OLDEST_PATCHABLE[program]]
+    versions = [_OLDEST_VERSION_BY_PROGRAM[program]]
     match edit:
         case ConfigEdit():
             key = ".".join(map(str, edit.path))
@@ -61,7 +64,7 @@ def _versions_for(program: str, edit: Edit) -> list[str]:
         case _:
             return versions
 
-    for pattern, version in _NEWER_SETTINGS[program].items():
+    for pattern, version in _VERSION_BY_PATTERN[program].items():
         if re.search(pattern, text.lower()):
             versions.append(version)
     return versions
@@ -73,7 +76,11 @@ def newest(requirements: Iterable[str | None]) -> str | None:
 
 
 def version_note(config: ShipperConfig, fixes: Iterable[Fix], tested_image: str) -> str:
-    """Return a note on the version that the fixes need. It is empty if the lab ran the user's."""
+    """Return a note on the version that the fixes need, unless the lab tested the user's version.
+
+    Each fix's `version_min` must already be the result of `version_needed`. The note is also empty
+    if no fix has edits.
+    """
     needed = newest(fix.version_min for fix in fixes if fix.edits)
     deployed = _version_in(config.program, config.image)
     tested = _version_in(config.program, tested_image)

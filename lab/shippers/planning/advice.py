@@ -14,7 +14,7 @@ from lab.logs.inputs.overlay import overlaid
 from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import ShipperConfig, read_config
-from lab.shippers.fixes.edit_lines import edit_lines
+from lab.shippers.fixes.edit_lines import describe_edit
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.user_files import read_user_lines
@@ -64,7 +64,7 @@ def _planned_fix(
     if fix.untested:
         notes.append(f"The test cannot prove these further changes: {'; '.join(fix.untested)}.")
 
-    lines = "".join(f"{line}\n" for edit in fix.edits for line in edit_lines(config, edit))
+    lines = "".join(f"{line}\n" for edit in fix.edits for line in describe_edit(config, edit))
     return PlannedFix(
         name=fix.name,
         scenarios=fix.scenarios,

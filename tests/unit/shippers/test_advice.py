@@ -9,7 +9,7 @@ from lab.logs.inputs.detect import read_input
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.advice.syslog_ng import printed_fixes
 from lab.shippers.fixes.config import read_config
-from lab.shippers.fixes.edit_lines import edit_lines
+from lab.shippers.fixes.edit_lines import describe_edit
 from lab.shippers.fixes.edits import AddArgument, AddVolume, Fix, SetSecurityContext
 from lab.shippers.fixes.rules.table import RULES
 from lab.shippers.planning import advice as shipper_advice
@@ -106,7 +106,7 @@ def test_edit_is_described_under_the_users_own_names(tmp_path, text, edit, expec
     source = ShipperInput(path=file_with(tmp_path, text))
     config = read_config(read_input(source, None, None), source)
     assert (
-        edit_lines(
+        describe_edit(
             config, ConfigEdit(config.files[0].path, *edit) if isinstance(edit, tuple) else edit
         )
         == expected

@@ -44,7 +44,7 @@ class ChartValues:
     templates: str
 
     def is_for_subchart(self, path: KeyPath) -> bool:
-        """Return whether a value belongs to a subchart, to whose values Helm adds `global`."""
+        """Return whether a value is a subchart's. Helm adds the key `global` to each subchart."""
         return bool(path) and "global" in section(self.effective, str(path[0]))
 
     def references(self) -> list[KeyPath]:
@@ -61,15 +61,16 @@ def read_chart_values(release: Release, helm: str) -> ChartValues:
     ):
         original = local_chart(release, Path(download_folder), helm)
         chart = _copy_unpacked(original, Path(copy_folder))
-        files = sorted(path for path in chart.glob("**/templates/**/*") if path.is_file())
-        templates = "\n".join(file.read_text(encoding="utf-8", errors="replace") for file in files)
+        template_files = sorted(path for path in chart.glob("**/templates/**/*") if path.is_file())
+        texts = [file.read_text(encoding="utf-8", errors="replace") for file in template_files]
 
-        _replace_templates(chart, files)
+        # The templates have been read, so the copy can now lose them.
+        _replace_templates(chart, template_files)
         output = render(replace(release, chart=str(chart), repository="", version=""), helm)
         defaults = _read_defaults(chart, release.label)
 
     printed = next(item for item in objects_in(output) if item.get("kind") == _PRINTED_KIND)
-    return ChartValues(section(json.loads(printed["values"])), defaults, templates)
+    return ChartValues(section(json.loads(printed["values"])), defaults, "\n".join(texts))
 
 
 def _replace_templates(chart: Path, template_files: list[Path]) -> None:

@@ -34,11 +34,13 @@ class Counterpart:
 def find_counterpart(config: Any, path: KeyPath, effective: dict[str, Any]) -> Counterpart | None:
     """Find the counterpart of one of the config's parts that contain the setting at `path`.
 
-    The search goes from the whole config inwards, and stops at a counterpart that also has the
-    path's next key. If none has that key, the outermost counterpart is the result.
+    The search goes from the whole config inwards. It stops at a mapping that also has the path's
+    next key, or at a list, whose items are matched later by their content. If it finds neither,
+    the outermost counterpart is the result.
     """
     outermost = None
-    for depth in range(existing_depth(config, path[:-1]) + 1):
+    innermost_depth = existing_depth(config, path[:-1])
+    for depth in range(innermost_depth + 1):
         value_path = _most_similar_value(value_at(config, path[:depth]), effective)
         if value_path is None:
             continue
@@ -58,7 +60,8 @@ def _most_similar_value(part: Any, effective: dict[str, Any]) -> KeyPath | None:
         if isinstance(value, dict | list) and isinstance(part, type(value)):
             shared_scalars = count_shared_scalars(part, value)
             if shared_scalars >= _SHARED_SCALARS_MIN:
-                scores[path] = (shared_scalars, -len(str(value)))
+                text_length = len(str(value))
+                scores[path] = (shared_scalars, -text_length)
     return max(scores, key=lambda path: scores[path], default=None)
 
 
@@ -73,24 +76,27 @@ def follow_path(
     """Descend from a counterpart to the setting at `path`, or to a list that lacks the next item.
 
     A chart may rename a component after it has merged the values, such as `filelog` to `file_log`.
-    The old name is used if the values lack the new one, or if `prefers_old_names` is set.
+    An old name that the chart knows is used where the values lack the new one. For values that
+    have both, a caller can try the old one with `prefers_old_names`.
     """
     current = start
-    for key in path[len(start.config_path) :]:
-        parent = value_at(values.effective, current.value_path)
-        rendered = value_at(config, (*current.config_path, key))
+    for config_key in path[len(start.config_path) :]:
+        values_parent = value_at(values.effective, current.value_path)
+        config_child = value_at(config, (*current.config_path, config_key))
 
-        if isinstance(key, int):
-            index = _most_similar_index(parent, rendered, rendered_index=key)
-            if index is None:
-                break
-            current = current.child(key, index)
-            continue
+        value_key: str | int | None
+        if isinstance(config_key, int):
+            value_key = _most_similar_index(values_parent, config_child, rendered_index=config_key)
+        else:
+            siblings = section(values_parent)
+            value_key = _spelling_in(siblings, config_key)
+            is_component = isinstance(config_child, dict)
+            if is_component and (prefers_old_names or config_key not in siblings):
+                value_key = _old_name(config_key, siblings, values.chart.templates) or value_key
 
-        siblings = section(parent)
-        may_be_renamed = isinstance(rendered, dict) and (prefers_old_names or key not in siblings)
-        old_name = _old_name(key, siblings, values.chart.templates) if may_be_renamed else None
-        current = current.child(key, old_name or _spelling_in(siblings, key))
+        if value_key is None:
+            break
+        current = current.child(config_key, value_key)
     return current
 
 

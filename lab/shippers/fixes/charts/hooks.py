@@ -11,6 +11,7 @@ then halved, and each half is tried in the same way.
 
 import re
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
@@ -18,7 +19,7 @@ from lab.core.errors import Refused
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.chart_values import ChartValues
-from lab.shippers.fixes.charts.tree_search import count_shared_scalars, walk
+from lab.shippers.fixes.charts.tree_search import count_scalars, count_shared_scalars, walk
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import dotted, value_at
@@ -53,26 +54,32 @@ class Hook:
 
 
 def find_map_hooks(
-    chart: ChartValues, config: ShipperConfig, render: Callable[[list[str]], ShipperConfig]
+    chart: ChartValues,
+    config: ShipperConfig,
+    render_with_set_options: Callable[[list[str]], ShipperConfig],
 ) -> list[Hook]:
-    """Return the map hooks, deepest first. `render` takes further entries of Helm's --set."""
+    """Return the map hooks, deepest first."""
 
-    def render_markers(paths: _PathByMarker) -> ShipperConfig:
-        return render([f"{dotted(path)}.{marker}=x" for marker, path in paths.items()])
+    def render_marker_keys(paths: _PathByMarker) -> ShipperConfig:
+        entries = [f"{dotted(path)}.{marker}=x" for marker, path in paths.items()]
+        return render_with_set_options(entries)
 
-    return _MarkerSearch(_parse_files(config), render_markers).run(_map_candidates(chart))
+    return _MarkerSearch(_parse_files(config), render_marker_keys).run(_map_candidates(chart))
 
 
 def find_text_hooks(
-    chart: ChartValues, config: ShipperConfig, render: Callable[[dict[KeyPath, str]], ShipperConfig]
+    chart: ChartValues,
+    config: ShipperConfig,
+    render_with_texts: Callable[[dict[KeyPath, str]], ShipperConfig],
 ) -> list[Hook]:
-    """Return the text hooks, deepest first. `render` takes new texts for some values."""
+    """Return the text hooks, deepest first."""
 
-    def render_markers(paths: _PathByMarker) -> ShipperConfig:
-        return render({path: _with_marker(chart, path, marker) for marker, path in paths.items()})
+    def render_marker_lines(paths: _PathByMarker) -> ShipperConfig:
+        texts = {path: _with_marker(chart, path, marker) for marker, path in paths.items()}
+        return render_with_texts(texts)
 
     # In Fluent Bit's classic syntax, the colon of the marker's line becomes a part of the key.
-    search = _MarkerSearch(_parse_files(config), render_markers, key_suffix=":")
+    search = _MarkerSearch(_parse_files(config), render_marker_lines, key_suffix=":")
     return search.run(_text_candidates(chart, config))
 
 
@@ -106,13 +113,11 @@ class _MarkerSearch:
 
     def _probe(self, candidates: Sequence[KeyPath]) -> list[Hook]:
         paths = {f"labmarker{number}": path for number, path in enumerate(candidates)}
-        try:
+        with suppress(Refused, NotExpressible):
             marked = _parse_files(self.render(paths))
-        except (Refused, NotExpressible):
-            marked = {}
+            if self._keeps_all_settings(marked):
+                return self._hooks_in(marked, paths)
 
-        if self._keeps_all_settings(marked):
-            return self._hooks_in(marked, paths)
         if len(candidates) == 1:
             return []
 
@@ -120,8 +125,7 @@ class _MarkerSearch:
         return self._probe(candidates[:middle]) + self._probe(candidates[middle:])
 
     def _keeps_all_settings(self, marked: dict[str, Any]) -> bool:
-        scalar_count = count_shared_scalars(self.original, self.original)
-        return count_shared_scalars(self.original, marked) == scalar_count
+        return count_shared_scalars(self.original, marked) == count_scalars(self.original)
 
     def _hooks_in(self, marked: dict[str, Any], paths: _PathByMarker) -> list[Hook]:
         hooks = []
@@ -153,40 +157,49 @@ def _can_take_marker_key(chart: ChartValues, path: KeyPath) -> bool:
 
 
 def _text_candidates(chart: ChartValues, config: ShipperConfig) -> list[KeyPath]:
-    """Return the values that may be printed as whole lines, and are unset or have such lines."""
-    config_lines = {line.strip() for file in config.files for line in file.lines()}
+    """Return the values that the templates may print into the config as whole lines."""
+    effective_paths = [path for path, _ in walk(chart.effective)]
+    all_paths = dict.fromkeys([*chart.references(), *effective_paths, *_relative_references(chart)])
     printed_names = _printed_names(chart.templates)
-    written = [path for path, _ in walk(chart.effective)]
+
+    config_lines = {line.strip() for file in config.files for line in file.lines()}
 
     candidates = []
-    for path in dict.fromkeys([*chart.references(), *written, *_relative_references(chart)]):
-        if not path or path[-1] not in printed_names or not _can_be_set(chart, path):
+    for path in all_paths:
+        is_printed = bool(path) and path[-1] in printed_names
+        if not is_printed or not _can_be_set(chart, path):
             continue
-        value = value_at(chart.effective, path)
-        is_unset = value is None or value == ""
-        lines = value.splitlines() if isinstance(value, str) else []
-        if is_unset or any(line.strip() in config_lines for line in lines):
+        if _is_unset_or_in_config(value_at(chart.effective, path), config_lines):
             candidates.append(path)
     return candidates
+
+
+def _is_unset_or_in_config(value: Any, config_lines: set[str]) -> bool:
+    if value is None or value == "":
+        return True
+    lines = value.splitlines() if isinstance(value, str) else []
+    return any(line.strip() in config_lines for line in lines)
 
 
 def _printed_names(templates: str) -> set[str]:
     """Return the last keys of the values that the templates may print as lines of their own.
 
-    That is "extra" for the line `{{ .Values.output.extra }}`, and nothing for `Port {{ .port }}`.
+    The lines `{{ .Values.extra }}` and `outputs: {{ .Values.extra | nindent 4 }}` give "extra".
+    The lines `Port {{ .Values.port }}` and `{{ if .Values.tls }}` give nothing.
     """
     names = set()
     for action in _ACTION.finditer(templates):
+        code = action[1]
         line_start = templates.rfind("\n", 0, action.start()) + 1
         starts_line = not templates[line_start : action.start()].strip()
-        is_condition = re.match(r"-?\s*(?:else )?if\b", action[1])
-        if _PASSES_TEXT_ON.search(action[1]) or (starts_line and not is_condition):
-            names.update(_LAST_KEY.findall(action[1]))
+        is_condition = re.match(r"-?\s*(?:else )?if\b", code)
+        if _PASSES_TEXT_ON.search(code) or (starts_line and not is_condition):
+            names.update(_LAST_KEY.findall(code))
     return names
 
 
 def _relative_references(chart: ChartValues) -> list[KeyPath]:
-    """Guess the values that a template reaches through a map, by combining all maps and keys.
+    """Guess the values that a template reaches in two steps, by trying all combinations.
 
     For example, `{{ with .Values.output }}{{ .extra }}` gives `("output", "extra")`.
     """
@@ -195,10 +208,10 @@ def _relative_references(chart: ChartValues) -> list[KeyPath]:
         if ".Values." not in action:
             names += _LAST_KEY.findall(action)
 
-    maps = [path for path in chart.references() if value_at(chart.effective, path)]
+    parents = [path for path in chart.references() if value_at(chart.effective, path)]
     # Helm's own fields, such as `.Release.Name`, start with a capital letter.
     keys = [name for name in dict.fromkeys(names) if name[0].islower()]
-    return [(*path, key) for path in maps for key in keys]
+    return [(*path, key) for path in parents for key in keys]
 
 
 def _can_be_set(chart: ChartValues, path: KeyPath) -> bool:

@@ -23,15 +23,15 @@ from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 @dataclass(frozen=True, slots=True)
 class Layer:
-    """Locates one set of values.
+    """Locates one set of values in a file, or holds values that the lab cannot change.
+
+    A writable layer has a `file`. A read-only layer has none, and has `content` instead.
 
     Args:
-        file: the file that has the values, or None if the lab cannot change them.
-        document: the number of their YAML document in the file.
+        document: the index of the values' YAML document in the file.
         path: their place in that document.
-        is_text: whether the place has the values as a text, and not as a mapping.
-        content: the values, if there is no file.
-        is_secret: whether the values must not be copied into another layer.
+        is_text: whether they are written there as a string, and not as a mapping.
+        is_secret: whether read-only values must not be copied into another layer.
     """
 
     label: str
@@ -47,14 +47,15 @@ class Layer:
 class ValueChange:
     """Changes one of the values that a chart's templates see, such as `set config.flush` to 1.
 
-    `repeats_template` marks a path into a part of the config that only a template creates. Such a
-    change would bring that part back after another value has turned it off.
+    `recreates_section` marks a path into a section of the config that only a template writes. If
+    it writes `exporters.kafka` only when `kafka.enabled` is true, a new value
+    `config.exporters.kafka.timeout` creates that exporter even when `kafka.enabled` is false.
     """
 
     action: Action
     path: KeyPath
     value: Any = field(default=None, repr=False)
-    repeats_template: bool = False
+    recreates_section: bool = False
 
     @property
     def outer_path(self) -> KeyPath:
@@ -93,7 +94,7 @@ class ReleaseValues:
         map_hooks: finds the mappings that the chart merges into the config, which takes renderings.
         text_hooks: finds the texts that the chart prints into the config, likewise.
         only_map_hooks: whether the config may be edited only through map hooks.
-        repeating_files: the files that have got a change with `repeats_template`.
+        files_recreating_sections: the files that have got a change with `recreates_section`.
     """
 
     chart: ChartValues
@@ -102,10 +103,10 @@ class ReleaseValues:
     files: Sequence[Path]
     effective: dict[str, Any]
     changes: Changes = field(default_factory=dict)
-    map_hooks: Callable[[], Sequence[Hook]] = list
-    text_hooks: Callable[[], Sequence[Hook]] = list
+    map_hooks: Callable[[], Sequence[Hook]] = lambda: ()
+    text_hooks: Callable[[], Sequence[Hook]] = lambda: ()
     only_map_hooks: bool = False
-    repeating_files: frozenset[Path] = frozenset()
+    files_recreating_sections: frozenset[Path] = frozenset()
 
     def text_of(self, file: Path) -> str:
         """Return the text of a file after the changes so far."""
@@ -156,15 +157,13 @@ class ReleaseValues:
             layer for layer in self.layers if has_path(self._content(layer), change.outer_path)
         ]
         effective = edit_tree(self.effective, change.action, change.path, change.value)
-        values = replace(self, effective=effective)
 
+        # Helm merges mappings, so a key is gone only when no layer has it any more.
         if change.action == "remove" and not change.path_in_list:
-            return values._remove_from(defining, change)
-
-        layer = self._layer_to_change(defining, change.outer_path)
-        if change.repeats_template and layer.file:
-            values = replace(values, repeating_files=self.repeating_files | {layer.file})
-        return values._write(layer, self._change_for(layer, change))
+            changed = self._remove_from(defining, change)
+        else:
+            changed = self._change_in(self._layer_to_change(defining, change.outer_path), change)
+        return replace(changed, effective=effective)
 
     def _remove_from(self, layers: Sequence[Layer], removal: ValueChange) -> Self:
         if not layers:
@@ -174,22 +173,25 @@ class ReleaseValues:
             values = values._write(layer, removal)
         return values
 
-    def _change_for(self, layer: Layer, change: ValueChange) -> ValueChange:
-        """Turn an edit of a list that the layer lacks into a change that sets the whole list.
+    def _change_in(self, layer: Layer, change: ValueChange) -> Self:
+        # Helm replaces lists, so a layer with only the new item would drop the existing ones.
+        is_list_edit = change.action != "set" or bool(change.path_in_list)
+        if is_list_edit and value_at(self._content(layer), change.outer_path) is None:
+            old_list = self._in_written_order(change.outer_path)
+            new_list = edit_tree(old_list, change.action, change.path_in_list, change.value)
+            change = replace(change, action="set", path=change.outer_path, value=new_list)
 
-        Helm replaces lists, so a layer with only the new item would drop the existing ones.
-        """
-        path = change.outer_path
-        edits_list = change.action != "set" or change.path_in_list
-        if not edits_list or value_at(self._content(layer), path) is not None:
-            return change
+        changed = self._write(layer, change)
+        if change.recreates_section and layer.file:
+            files = self.files_recreating_sections | {layer.file}
+            return replace(changed, files_recreating_sections=files)
+        return changed
 
-        # If the two are equal, prefer the default, whose keys are in their written order.
+    def _in_written_order(self, path: KeyPath) -> Any:
+        """Return a value. Helm has sorted its keys, so an equal default is returned instead."""
         current = value_at(self.effective, path)
         default = value_at(self.chart.defaults, path)
-        old_list = default if default == current else current
-        new_list = edit_tree(old_list, change.action, change.path_in_list, change.value)
-        return ValueChange("set", path, new_list)
+        return default if default == current else current
 
     def _check_set_options(self, path: KeyPath) -> None:
         """Refuse a path if an option sets the same value, or one above or below it."""
@@ -202,7 +204,11 @@ class ReleaseValues:
                     )
 
     def _layer_to_change(self, defining: Sequence[Layer], path: KeyPath) -> Layer:
-        """Return the last layer that defines a value or, if that is read-only, a later one."""
+        """Choose the layer for a value, given the layers that define it today.
+
+        The last defining layer is best. If that is read-only, or there is none, the choice is the
+        last writable layer that overrides it, preferably one that already has values.
+        """
         candidates = self.layers
         if defining:
             last = defining[-1]

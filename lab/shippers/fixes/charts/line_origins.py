@@ -12,7 +12,6 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import NamedTuple
 
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.charts.template_text import has_own_text, split_lines
@@ -35,18 +34,19 @@ class LineOrigin:
     rendered: str
 
 
-class _Line(NamedTuple):
-    number: int  # The first line has the number 0.
+@dataclass(frozen=True, slots=True, repr=False)
+class _Line:
+    index: int
     stripped: str
 
 
 _Alignment = dict[int, int]
-"""This maps the numbers of rendered lines to the numbers of one source's lines."""
+"""This maps the indexes of rendered lines to the indexes of one source's lines."""
 
 
 def trace_origins(rendered: list[str], sources: Mapping[Source, str]) -> dict[int, LineOrigin]:
     """Return the origin of each rendered line that has one, by the line's index."""
-    candidates = {source: _lines_with_own_text(text) for source, text in sources.items()}
+    candidates = {source: _literal_lines(text) for source, text in sources.items()}
     unclaimed = [_Line(index, line.strip()) for index, line in enumerate(rendered) if line.strip()]
 
     origins = {}
@@ -56,7 +56,8 @@ def trace_origins(rendered: list[str], sources: Mapping[Source, str]) -> dict[in
         for index, source_index in alignments[best].items():
             origins[index] = LineOrigin(best, source_index, written[source_index], rendered[index])
 
-        unclaimed = [line for line in unclaimed if line.number not in origins]
+        unclaimed = [line for line in unclaimed if line.index not in origins]
+        # This drops the source that was just used, and those that did not align at all.
         candidates = {source: candidates[source] for source in alignments if source != best}
     return origins
 
@@ -67,7 +68,8 @@ def rendering_pattern(written: str) -> re.Pattern[str]:
     return re.compile("(.*?)".join(map(re.escape, fixed_parts)))
 
 
-def _lines_with_own_text(text: str) -> list[_Line]:
+def _literal_lines(text: str) -> list[_Line]:
+    """Return the lines that have more than template actions such as `{{ end }}`."""
     lines = enumerate(split_lines(text))
     return [_Line(index, line.strip()) for index, line in lines if has_own_text(line)]
 
@@ -85,13 +87,19 @@ def _align_sources(
 def _best_source(
     alignments: dict[Source, _Alignment], candidates: dict[Source, list[_Line]]
 ) -> Source:
-    """Return the most likely source. A value comes before a file, which may only quote it."""
+    """Return the most likely source, by these rules in order.
+
+    1. A value of which most lines are rendered comes before a file, which may only quote it.
+    2. A source of which all lines are rendered comes before others.
+    3. The source with the most rendered lines wins.
+    """
 
     def rank(source: Source) -> tuple[bool, bool, int]:
-        shared_lines = len(alignments[source])
-        used_share = shared_lines / len(candidates[source])
-        is_mostly_used_value = not isinstance(source, Path) and used_share > 0.5
-        return is_mostly_used_value, used_share == 1, shared_lines
+        used_lines = len(alignments[source])
+        unused_lines = len(candidates[source]) - used_lines
+        is_mostly_used_value = not isinstance(source, Path) and used_lines > unused_lines
+        is_fully_used = unused_lines == 0
+        return is_mostly_used_value, is_fully_used, used_lines
 
     return max(alignments, key=rank)
 
@@ -103,14 +111,15 @@ def _align(rendered: list[_Line], written: list[_Line]) -> _Alignment:
     matcher = difflib.SequenceMatcher(None, rendered_texts, written_texts, autojunk=False)
 
     alignment = {}
-    for tag, start, end, written_start, written_end in matcher.get_opcodes():
-        rendered_part = rendered[start:end]
+    for tag, rendered_start, rendered_end, written_start, written_end in matcher.get_opcodes():
+        is_leading_gap = rendered_start == 0 and rendered_end < len(rendered)
+        rendered_part = rendered[rendered_start:rendered_end]
         written_part = written[written_start:written_end]
         if tag == "equal":
             for line, written_line in zip(rendered_part, written_part, strict=True):
-                alignment[line.number] = written_line.number
-        elif start == 0 and end < len(rendered):
-            # This gap comes before all equal lines, so begin with the lines nearest to them.
+                alignment[line.index] = written_line.index
+        elif is_leading_gap:
+            # The lines just above the first equal line are the most certain, so pair upwards.
             alignment |= _align_placeholders(rendered_part[::-1], written_part[::-1])
         else:
             alignment |= _align_placeholders(rendered_part, written_part)
@@ -127,7 +136,7 @@ def _align_placeholders(rendered: list[_Line], written: list[_Line]) -> _Alignme
         pattern = rendering_pattern(written_line.stripped)
         for position, line in enumerate(remaining):
             if pattern.fullmatch(line.stripped):
-                alignment[line.number] = written_line.number
+                alignment[line.index] = written_line.index
                 remaining = remaining[position + 1 :]
                 break
     return alignment

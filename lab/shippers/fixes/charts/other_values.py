@@ -2,6 +2,11 @@
 
 A team often installs one chart with several values files, such as one for each environment. An
 edit of the chart's templates or defaults reaches all of them, although the lab has tested only one.
+There are three checks:
+
+- `check_branches` reads the templates, for a key that other values would render twice.
+- `file_without_pod_edits` renders each file, for a new config in an unchanged pod.
+- `check_values_files` renders each file, for a config that has become invalid.
 """
 
 import difflib
@@ -41,20 +46,19 @@ def values_files_in(chart: Path | None) -> list[Path]:
 
 
 def given_values_names(source: ShipperInput) -> list[str]:
-    """Return the file names that -f may mean: `a,b` is one file, or the two files `a` and `b`."""
+    """Return all names that -f may mean, since `a,b` is one file or two. Some may not exist."""
     return [name for entry in source.values for name in (entry, *entry.split(","))]
 
 
 def untested_values_files(source: ShipperInput, chart: Path | None) -> list[Path]:
-    """Return the values files that the input leaves out: in the chart, or beside its last one."""
-    tested = [real_path(paths.expand_user(name)) for name in given_values_names(source) if name]
-    files = values_files_in(chart)
-    if tested:
-        files += _similar_files_beside(tested[-1])
-    if chart:
-        tested.append(chart / "values.yaml")
+    """Return the other values files in the chart, and in the folder of the last one given."""
+    given = [real_path(paths.expand_user(name)) for name in given_values_names(source) if name]
+    excluded = [*given, chart / "values.yaml"] if chart else given
 
-    untested = [file for file in dict.fromkeys(files) if real_path(file) not in tested]
+    files = values_files_in(chart)
+    if given:
+        files += _similar_files_beside(given[-1])
+    untested = [file for file in dict.fromkeys(files) if real_path(file) not in excluded]
     return [file for file in untested if file.is_file()]
 
 
@@ -85,7 +89,7 @@ def check_branches(changes: Changes) -> None:
         lines = text.splitlines()
         for index in _changed_indexes(read_exact(path).splitlines(), lines):
             key = _KEY_OF_LINE.match(lines[index])
-            if not key or key[1] == "-":
+            if not key or key[1] == "-":  # A list may have any number of dashes.
                 continue
             if action := _block_that_may_set(key[1], lines, index):
                 raise NotExpressible(
@@ -103,24 +107,32 @@ def _changed_indexes(old_lines: list[str], new_lines: list[str]) -> Iterator[int
 def _block_that_may_set(key: str, lines: list[str], key_index: int) -> str | None:
     """Return the opening action, such as `{{ if .Values.tls }}`, of a block that may set a key."""
     indent = indent_of(lines[key_index])
-    same_key = rf"{re.escape(key)}(?::|\s|$)"  # timeout: 5m
-    computed_key = r"\{\{[^}]*\}\}(?::| +\S)"  # {{ $key }}: {{ $value }}
-    printed_mapping = rf".*toYaml.*\bn?indent {indent}\b"  # {{ toYaml .extra | nindent 4 }}
-    may_set_key = re.compile(rf"(?i) {{{indent}}}(?:{same_key}|{computed_key})|{printed_mapping}")
-
     open_blocks: list[str] = []
     for index in _sibling_lines(lines, key_index):
-        line = lines[index]
-        for keyword in BLOCK_KEYWORD.finditer(line):
-            if keyword[1] == "end":
-                open_blocks = open_blocks[:-1]
-            else:
-                action, _, _ = line[keyword.start() :].partition("}}")
-                open_blocks.append(action + "}}")
-
-        if index != key_index and open_blocks and may_set_key.match(line):
+        open_blocks = _blocks_open_after(lines[index], open_blocks)
+        if index != key_index and open_blocks and _may_set_key(lines[index], key, indent):
             return open_blocks[0]
     return None
+
+
+def _blocks_open_after(line: str, open_blocks: list[str]) -> list[str]:
+    for keyword in BLOCK_KEYWORD.finditer(line):
+        if keyword[1] == "end":
+            open_blocks = open_blocks[:-1]
+        else:
+            action, _, _ = line[keyword.start() :].partition("}}")
+            open_blocks = [*open_blocks, action + "}}"]
+    return open_blocks
+
+
+def _may_set_key(line: str, key: str, indent: int) -> bool:
+    margin = " " * indent
+    patterns = (
+        margin + re.escape(key) + r"(?::|\s|$)",  # timeout: 5m
+        margin + r"\{\{[^}]*\}\}(?::| +\S)",  # {{ $key }}: {{ $value }}
+        rf".*toYaml.*\bn?indent {indent}\b",  # {{ toYaml .extra | nindent 4 }}
+    )
+    return any(re.match(pattern, line, re.IGNORECASE) for pattern in patterns)
 
 
 def _sibling_lines(lines: list[str], key_index: int) -> range:
@@ -146,11 +158,13 @@ def file_without_pod_edits(
     if not edits:
         return None
     for file in files:
-        with suppress(Refused):
+        with suppress(Refused):  # A file that does not render is left to `check_values_files`.
             before = render({}, file)
             after = render(changes, file)
-            has_new_config = _config_texts(before) != _config_texts(after)
-            if has_new_config and any(pod_changes(after, edit) for edit in edits):
+            if _config_texts(before) == _config_texts(after):
+                continue
+            missing_changes = (pod_changes(after, edit) for edit in edits)
+            if any(missing_changes):
                 return file
     return None
 
@@ -184,7 +198,7 @@ def _has_repeated_key(text: str) -> bool:
     """Return whether a YAML mapping has a key twice, which the programs refuse."""
     try:
         pending = list(yaml.compose_all(text, yaml.SafeLoader))
-    except yaml.YAMLError:
+    except yaml.YAMLError:  # Fluent Bit's classic syntax is not YAML, and may repeat keys.
         return False
 
     seen_ids = set()  # An alias leads to a node again.
@@ -197,6 +211,7 @@ def _has_repeated_key(text: str) -> bool:
         if isinstance(node, yaml.SequenceNode):
             pending += node.value
         elif isinstance(node, yaml.MappingNode):
+            # The merge key `<<` may repeat.
             keys = [str(key.value) for key, _ in node.value]
             if any(key not in ("", "<<") and keys.count(key) > 1 for key in keys):
                 return True

@@ -8,7 +8,8 @@ DaemonSet template can be edited too. The caller tests each proposal by renderin
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import NamedTuple
+from itertools import islice
+from typing import Any, NamedTuple
 
 from lab.logs.formats.tree import KeyPath
 from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
@@ -18,28 +19,28 @@ from lab.shippers.fixes.objects import PodFieldChange
 from lab.shippers.fixes.text.trees import dotted, value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml
 
-_VALUE_NAME_BY_FIELD = {
+_NAME_PATTERN_BY_FIELD = {
     "volumes": r".*volumes",
     "volumeMounts": r".*mounts",
     "args": r".*(?:args|arguments)|command",
     "command": r".*(?:args|arguments)|command",
     "env": r".*(?:envs?|envvars|environment)",
-    "securityContext": r"(?!pod).*securitycontext",
+    "securityContext": r"(?!pod).*securitycontext",  # "podSecurityContext" is another field.
 }
 """Charts give names like these, here in lower case, to their values for a field of the pod."""
-_OTHER_CONTAINERS = re.compile(r"(?i)init|sidecar|reload|test|deployment|statefulset")
-_VALUE_PROPOSALS_MAX = 4
+_OTHER_CONTAINER_OR_WORKLOAD = re.compile(r"(?i)init|sidecar|reload|test|deployment|statefulset")
+_VALUE_PROPOSALS_MAX = 4  # Each proposal costs a rendering.
 
 
 class _Drawbacks(NamedTuple):
     """Holds what speaks against a value. As a sort key, earlier fields weigh more."""
 
-    is_for_other_container: bool
-    is_unset: bool
-    is_not_for_additions: bool
-    is_command: bool
+    is_for_other_container: bool  # Such as "initContainer.volumeMounts".
+    is_unset: bool  # Only a template names it. Not even the chart's defaults have it.
+    is_not_for_additions: bool  # Such as `volumes`, as opposed to `extraVolumes`.
+    is_command: bool  # `command`, as opposed to `args`.
     is_not_set_by_user: bool
-    has_items: bool
+    has_items: bool  # Helm replaces lists, so the patch may have to repeat these.
     depth: int
 
 
@@ -51,10 +52,33 @@ class PodProposer:
     may_use_values: bool
 
     def proposals(self, values: ReleaseValues) -> Iterator[Proposal]:
-        """Yield the proposals, beginning with the most likely one."""
         if self.may_use_values:
-            yield from self._in_values(values)[:_VALUE_PROPOSALS_MAX]
+            yield from islice(self._value_proposals(values), _VALUE_PROPOSALS_MAX)
+        yield from self._template_proposals(values)
 
+    def _value_proposals(self, values: ReleaseValues) -> Iterator[Proposal]:
+        field = next((str(key) for key in self.change.path if key in _NAME_PATTERN_BY_FIELD), None)
+        if field is None:
+            return
+        for path in _values_for_field(field, values):
+            if change := self._change_of_value(field, path, value_at(values.effective, path)):
+                yield [change]
+
+    def _change_of_value(self, field: str, path: KeyPath, current: Any) -> ValueChange | None:
+        """Make the pod's change in the value at `path`, unless that value has another type."""
+        change = self.change
+        is_map_of_variables = field == "env" and isinstance(current, dict)
+        if is_map_of_variables and set(change.value) == {"name", "value"}:
+            # The chart takes `env: {NAME: value}` in place of a list of entries.
+            return ValueChange("set", (*path, change.value["name"]), change.value["value"])
+
+        field_type = dict if field == "securityContext" else list
+        if current is not None and not isinstance(current, field_type):
+            return None
+        keys_in_field = change.path[change.path.index(field) + 1 :]  # Such as `("runAsUser",)`.
+        return ValueChange(change.action, path + keys_in_field, change.value)
+
+    def _template_proposals(self, values: ReleaseValues) -> Iterator[Proposal]:
         for file in values.files:
             if "templates" not in file.parts:
                 continue
@@ -66,26 +90,6 @@ class PodProposer:
     def _edit_daemon_set(self, text: str) -> str:
         return edit_yaml(text, self.change.action, self.change.path, self.change.value)
 
-    def _in_values(self, values: ReleaseValues) -> list[Proposal]:
-        change = self.change
-        field = next((str(key) for key in change.path if key in _VALUE_NAME_BY_FIELD), None)
-        if field is None:
-            return []
-        keys_in_field = change.path[change.path.index(field) + 1 :]
-        field_type = dict if field == "securityContext" else list
-
-        proposals: list[Proposal] = []
-        for path in _values_for_field(field, values):
-            current = value_at(values.effective, path)
-            is_map_of_variables = field == "env" and isinstance(current, dict)
-            if is_map_of_variables and set(change.value) == {"name", "value"}:
-                # The chart takes `NAME: value` in place of a list of entries.
-                variable_path = (*path, change.value["name"])
-                proposals.append([ValueChange("set", variable_path, change.value["value"])])
-            elif current is None or isinstance(current, field_type):
-                proposals.append([ValueChange(change.action, path + keys_in_field, change.value)])
-        return proposals
-
 
 def _values_for_field(field: str, values: ReleaseValues) -> list[KeyPath]:
     """Return the values whose name fits a field of the pod, the most likely first."""
@@ -93,7 +97,7 @@ def _values_for_field(field: str, values: ReleaseValues) -> list[KeyPath]:
     paths = []
     for path in dict.fromkeys([*set_paths, *values.chart.references()]):
         name = str(path[-1]).lower() if path else ""
-        if has_no_index(path) and re.fullmatch(_VALUE_NAME_BY_FIELD[field], name):
+        if has_no_index(path) and re.fullmatch(_NAME_PATTERN_BY_FIELD[field], name):
             paths.append(path)
     return sorted(paths, key=lambda path: _drawbacks(path, values))
 
@@ -102,7 +106,7 @@ def _drawbacks(path: KeyPath, values: ReleaseValues) -> _Drawbacks:
     name = str(path[-1]).lower()
     current = value_at(values.effective, path)
     return _Drawbacks(
-        is_for_other_container=bool(_OTHER_CONTAINERS.search(dotted(path))),
+        is_for_other_container=bool(_OTHER_CONTAINER_OR_WORKLOAD.search(dotted(path))),
         is_unset=current is None,
         is_not_for_additions=not name.startswith(("extra", "additional", "container")),
         is_command=name == "command",

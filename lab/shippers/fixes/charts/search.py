@@ -7,7 +7,6 @@ goal that breaks it. The search ends when all goals are met, or when one has no 
 """
 
 import bisect
-from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -21,11 +20,11 @@ from lab.shippers.fixes.changes import Changes, NotExpressible
 from lab.shippers.fixes.charts.config_proposals import ConfigProposer
 from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues
 from lab.shippers.fixes.charts.pod_proposals import PodProposer
-from lab.shippers.fixes.charts.tree_search import text_at
+from lab.shippers.fixes.charts.tree_search import normalized_at
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Edit, PodEdit, only_config_edits, only_pod_edits
 from lab.shippers.fixes.objects import POD_PATH, PodFieldChange, pod_changes
-from lab.shippers.fixes.text.config_text import edit_config, parse_config
+from lab.shippers.fixes.text.config_text import parse_config
 from lab.shippers.fixes.text.trees import dotted, edit_tree, value_at
 
 Render = Callable[[Changes], ShipperConfig]
@@ -47,36 +46,45 @@ def meet_goals(values: ReleaseValues, goals: Sequence[Goal], render: Render) -> 
     Raises:
         NotExpressible: no proposal meets one of the goals.
     """
-    failures: Counter[Goal] = Counter()
-    while True:  # Each round uses up a proposal, and `_apply_next_proposal` raises after the last.
+    if not goals:
+        return values
+
+    proposal_indexes = dict.fromkeys(goals, 0)
+    while True:  # Each round uses up a proposal, and `_apply_proposal` raises after the last.
         changed = values
         values_after = {}
         for goal in goals:
-            changed = _apply_next_proposal(changed, goal, failures[goal])
+            changed = _apply_proposal(changed, goal, proposal_indexes[goal])
             values_after[goal] = changed
 
         if rendered := _try_to_render(changed, render):
-            failed = [goal for goal in goals if not goal.is_met(rendered)]
+            failed_goals = [goal for goal in goals if not goal.is_met(rendered)]
         else:
-            failed = [_first_breaking_goal(values_after, render)] if goals else []
-        if not failed:
+            failed_goals = [_first_breaking_goal(values_after, render)]
+        if not failed_goals:
             return changed
-        failures.update(failed)
+        for goal in failed_goals:
+            proposal_indexes[goal] += 1
 
 
-def _apply_next_proposal(values: ReleaseValues, goal: Goal, failure_count: int) -> ReleaseValues:
-    """Apply a goal's first writable proposal after the `failure_count` that have already failed."""
-    results = []
+def _apply_proposal(values: ReleaseValues, goal: Goal, index: int) -> ReleaseValues:
+    """Apply the proposal with this index, counting only those that can be written.
+
+    The proposals depend on what the earlier goals have changed, so each round makes them anew.
+    """
+    writable_count = 0
     obstacles = []
     for proposal in _distinct_proposals(goal, values):
         try:
-            results.append(values.apply(proposal))
+            changed = values.apply(proposal)
         except NotExpressible as error:
             obstacles.append(error.reason)
         except Refused as error:
             obstacles.append(f"the lab cannot {error.tried} in the values ({error.cause})")
-        if len(results) > failure_count:
-            return results[failure_count]
+        else:
+            if writable_count == index:
+                return changed
+            writable_count += 1
 
     if obstacles:
         raise NotExpressible(obstacles[0])
@@ -85,7 +93,8 @@ def _apply_next_proposal(values: ReleaseValues, goal: Goal, failure_count: int) 
 
 def _distinct_proposals(goal: Goal, values: ReleaseValues) -> Iterator[Proposal]:
     seen = []
-    # The proposals end with an error if the remaining texts lack the lines, or are not plain YAML.
+    # A proposer raises if no template has the lines to edit, or if a text is not plain YAML.
+    # Either only means that it has no further proposals.
     with suppress(NotExpressible, Refused):
         for proposal in goal.proposals(values):
             if proposal not in seen:
@@ -101,7 +110,11 @@ def _try_to_render(values: ReleaseValues, render: Render) -> ShipperConfig | Non
 
 
 def _first_breaking_goal(values_after: dict[Goal, ReleaseValues], render: Render) -> Goal:
-    """Return the first goal after which the chart fails to render, as it does after the last."""
+    """Return the first goal after whose changes the chart fails to render.
+
+    The bisection assumes that a broken chart stays broken. It never renders the last goal, after
+    which the chart is known to be broken.
+    """
 
     def is_broken_after(goal: Goal) -> bool:
         return _try_to_render(values_after[goal], render) is None
@@ -113,7 +126,10 @@ def _first_breaking_goal(values_after: dict[Goal, ReleaseValues], render: Render
 def make_goals(
     config: ShipperConfig, edits: Sequence[Edit], *, pod_may_use_values: bool
 ) -> list[Goal]:
-    """Return a goal for each change that the shipper lacks, with those of the config first."""
+    """Return a goal for each change that the shipper lacks, with those of the config first.
+
+    Without `pod_may_use_values`, the pod is changed only by editing the text that defines it.
+    """
     config_goals = _config_goals(config, only_config_edits(edits))
     pod_goals = _pod_goals(config, only_pod_edits(edits), may_use_values=pod_may_use_values)
     return config_goals + pod_goals
@@ -121,26 +137,23 @@ def make_goals(
 
 def _config_goals(config: ShipperConfig, edits: list[ConfigEdit]) -> list[Goal]:
     texts = {file.path: file.text for file in config.files}
-    final_trees = {}
     proposers = []
     for edit in edits:
-        old_text = texts[edit.file]
-        new_text = edit_config(config.program, old_text, [edit])
-        old_tree = parse_config(config.program, old_text)
-        new_tree = parse_config(config.program, new_text)
-        if old_tree != new_tree:
-            proposers.append(
-                ConfigProposer(config.program, edit, old_text, new_text, old_tree, new_tree)
-            )
-        texts[edit.file] = new_text
-        final_trees[edit.file] = new_tree
+        proposer = ConfigProposer.for_edit(config.program, edit, texts[edit.file])
+        proposers.append(proposer)
+        texts[edit.file] = proposer.new_text
 
     # A later edit may change the same setting again, so each test compares with the final tree.
-    goals = []
-    for proposer in proposers:
-        is_met = partial(_has_setting, proposer.edit, final_trees[proposer.edit.file])
-        goals.append(Goal(dotted(proposer.edit.path), proposer.proposals, is_met))
-    return goals
+    final_trees = {proposer.edit.file: proposer.new_tree for proposer in proposers}
+    return [
+        Goal(
+            title=dotted(proposer.edit.path),
+            proposals=proposer.proposals,
+            is_met=partial(_has_setting, proposer.edit, final_trees[proposer.edit.file]),
+        )
+        for proposer in proposers
+        if proposer.old_tree != proposer.new_tree
+    ]
 
 
 def _pod_goals(config: ShipperConfig, edits: list[PodEdit], *, may_use_values: bool) -> list[Goal]:
@@ -162,7 +175,7 @@ def _pod_goals(config: ShipperConfig, edits: list[PodEdit], *, may_use_values: b
 def _has_setting(edit: ConfigEdit, intended_tree: Any, rendered: ShipperConfig) -> bool:
     file = next((file for file in rendered.files if file.path == edit.file), None)
     tree = parse_config(rendered.program, file.text) if file else None
-    return bool(text_at(tree, edit.path) == text_at(intended_tree, edit.path))
+    return bool(normalized_at(tree, edit.path) == normalized_at(intended_tree, edit.path))
 
 
 def _has_pod_field(

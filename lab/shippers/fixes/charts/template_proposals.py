@@ -10,12 +10,13 @@ A vendor's template cannot be edited, but it may offer one of two ways to change
 import re
 import textwrap
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from lab.logs.formats.fluent_bit import FLUENT_BIT
-from lab.logs.formats.tree import ConfigEdit
+from lab.logs.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues, ValueChange
-from lab.shippers.fixes.charts.tree_search import as_texts, text_at
+from lab.shippers.fixes.charts.tree_search import normalized, normalized_at
 from lab.shippers.fixes.text.classic_sections import is_classic, scalar_text
 from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
@@ -29,20 +30,24 @@ def printed_value_proposals(
     if edit.action != "set" or not isinstance(edit.value, str | int):
         return
 
-    key = re.escape(str(edit.path[-1]))
-    key_with_value = rf"(?m)^[ \t]*(?i:{key}):?[ \t]+\"?\{{\{{-?\s*\$?\.Values\.([\w.]+)"
-    rendered = text_at(config_tree, edit.path)
-
-    for name in re.findall(key_with_value, values.chart.templates):
-        path = tuple(name.split("."))
+    rendered = normalized_at(config_tree, edit.path)
+    for path in _values_printed_for(str(edit.path[-1]), values.chart.templates):
         current = value_at(values.effective, path)
         # A set value that differs from the rendered one belongs to another section.
-        if not current or as_texts(current) == rendered:
+        if not current or normalized(current) == rendered:
             yield [ValueChange("set", path, _as_printed(program, edit.value))]
 
 
+def _values_printed_for(key: str, templates: str) -> list[KeyPath]:
+    """Return `[("retries",)]` for the key "limit" and the line `limit: "{{ .Values.retries }}"`."""
+    key_and_gap = rf"^[ \t]*(?i:{re.escape(key)}):?[ \t]+"
+    printed_value = r'"?\{\{-?\s*\$?\.Values\.([\w.]+)'
+    names = re.findall(key_and_gap + printed_value, templates, re.MULTILINE)
+    return [tuple(name.split(".")) for name in names]
+
+
 def _as_printed(program: str, value: str | int) -> str:
-    """Return the value as a string, which Helm prints unchanged.
+    """Return the value as a string, which Helm prints unchanged: "true", or "on" for Fluent Bit.
 
     False or 0 would fail a template's `if`, and a large number would get an exponent.
     """
@@ -59,25 +64,27 @@ def text_hook_proposals(
     is_classic_file = program == FLUENT_BIT.name and is_classic(config_text)
 
     for hook in values.text_hooks():
-        keys = edit.path[len(hook.config_path) :]
-        if not hook.covers(edit.file, edit.path) or not keys:
+        if not hook.covers(edit.file, edit.path) or edit.path == hook.config_path:
             continue
-        old_text = str(values.as_written(hook.value_path) or "")
-        if _is_written_by_template(str(keys[0]), value_at(config_tree, hook.config_path), old_text):
+        path_in_hook = edit.path[len(hook.config_path) :]
+        hook_text = str(values.as_written(hook.value_path) or "")
+        section = value_at(config_tree, hook.config_path)
+        if _is_written_by_template(str(path_in_hook[0]), section, hook_text):
             continue  # A second line with the same key would not replace the template's.
 
-        # An empty text does not show its syntax, so the file's name tells the editor to use YAML.
-        hook_edit = ConfigEdit("hook.yaml", edit.action, keys, edit.value)
         if is_classic_file:
-            new_text = _edit_classic_lines(old_text, hook_edit)
+            new_text = _edit_classic_lines(hook_text, replace(edit, path=path_in_hook))
         else:
-            new_text = edit_config(program, old_text, [hook_edit])
+            # An empty text does not show its syntax, so a file name tells the editor to use YAML.
+            yaml_edit = replace(edit, file="hook.yaml", path=path_in_hook)
+            new_text = edit_config(program, hook_text, [yaml_edit])
         yield [ValueChange("set", hook.value_path, new_text)]
 
 
 def _is_written_by_template(key: str, section: Any, hook_text: str) -> bool:
+    """Return whether the rendered section has a key that the hook's text has not given it."""
     is_in_hook = re.search(rf"(?im)^{re.escape(key)}[:\s]", hook_text)
-    return has_key(as_texts(section), key.lower()) and not is_in_hook
+    return has_key(normalized(section), key.lower()) and not is_in_hook
 
 
 def _edit_classic_lines(lines: str, edit: ConfigEdit) -> str:

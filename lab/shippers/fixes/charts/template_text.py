@@ -14,10 +14,12 @@ from lab.shippers.fixes.text.classic_sections import block_depth_change
 from lab.shippers.fixes.text.line_ends import byte_order_mark_of, to_unix
 
 ACTION = re.compile(r"\{\{.*?\}\}")
-_ONLY_ACTIONS = re.compile(r"\s*(?:\{\{(?:(?!\}\}).)*\}\}\s*)+")
+_ONE_ACTION = r"\{\{(?:(?!\}\}).)*\}\}"  # Unlike `ACTION`, this never extends past a first `}}`.
+_ONLY_ACTIONS = re.compile(rf"\s*(?:{_ONE_ACTION}\s*)+")
 """This matches the line `  {{- end }}`, but not `name: {{ .Values.name }}`."""
 
 _COMMENT_PREFIX = "#lab-comment "
+_PLACEHOLDER = "lab-action-{}-x"  # The last letter separates the number from digits after it.
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,23 +97,27 @@ def _find_document(lines: list[str], kind: str) -> slice:
 
 
 def _hide_actions(line: str, actions: list[str]) -> str:
-    hidden = ACTION.sub(lambda action: f"lab-action-{actions.index(action[0])}-x", line)
+    hidden = ACTION.sub(lambda action: _PLACEHOLDER.format(actions.index(action[0])), line)
     return _COMMENT_PREFIX + hidden if _ONLY_ACTIONS.fullmatch(line) else hidden
 
 
 def _restore_actions(line: str, actions: list[str]) -> str:
     line = line.removeprefix(_COMMENT_PREFIX)
-    return re.sub(r"lab-action-(\d+)-x", lambda word: actions[int(word[1])], line)
+    return re.sub(_PLACEHOLDER.format(r"(\d+)"), lambda word: actions[int(word[1])], line)
 
 
 def apply_hunks(template: str, hunks: Sequence[Hunk]) -> str:
-    """Return the template with the hunks applied. Its byte order mark and line ends are kept."""
+    """Return the template with the hunks applied. Its byte order mark and line ends are kept.
+
+    An insertion moves down if it would otherwise end up inside a block.
+    """
     old_lines = split_lines(template)
     hunks = [_move_insertion(old_lines, hunk) if hunk.is_insertion else hunk for hunk in hunks]
     hunks.sort(key=lambda hunk: (hunk.start, hunk.end))
 
     mark = byte_order_mark_of(template)
     ending = "\r\n" if "\r\n" in template else "\n"
+    # Each line keeps its own end. The last one gets an end for now, so that all are alike.
     lines = re.findall(r"[^\n]*\n", template.removeprefix(mark) + ending)
     for hunk in reversed(hunks):
         lines[hunk.start : hunk.end] = [line + ending for line in hunk.lines]
@@ -129,25 +135,30 @@ def _move_insertion(lines: Sequence[str], insertion: Hunk) -> Hunk:
           {{- end }}
           timeout: 5s    <- inserted here
 
-    The lines also move past an action that prints the children of the key above them.
+    The lines also move past `{{ toYaml .tls | nindent 6 }}`, which prints the children of the key
+    above them.
     """
     indent = next((indent_of(line) for line in insertion.lines if line.strip()), 0)
     conditional = _conditional_lines(lines, insertion.start, indent)
 
+    def must_skip(index: int) -> bool:
+        return index in conditional or _prints_deeper_lines(lines[index], indent)
+
     index = insertion.start
-    while index < len(lines):
-        if index not in conditional and not _prints_deeper_lines(lines[index], indent):
-            break
+    while index < len(lines) and must_skip(index):
         index += 1
     return Hunk(index, index, insertion.lines)
 
 
 def _conditional_lines(lines: Sequence[str], start: int, indent: int) -> set[int]:
-    """Return the indexes of the lines inside blocks that open below an insertion's YAML parent."""
+    """Return the indexes of the lines inside blocks that open below an insertion's YAML parent.
+
+    A block's `end` is included and its `if` is not, since new lines go above the line at an index.
+    """
     if indent == 0:  # A top-level key has no parent.
         return set()
 
-    first_child = 0
+    first_child = 0  # This is the line after the last one above that is indented less.
     for index, line in enumerate(lines[:start]):
         if has_own_text(line) and indent_of(line) < indent:
             first_child = index + 1

@@ -32,7 +32,7 @@ from lab.shippers.fixes.charts.tree_search import has_path, walk
 _SIMILAR_TEXTS_MAX = 3
 """A chart may have nearly the same config more than once, as for a DaemonSet and a Deployment."""
 _PRINTS_VALUE = re.compile(
-    r"\{\{-?\s*\$?\.Values\.([\w.]+)\s*(?:\|\s*(?:quote|int|int64)\s*)?-?\}\}"
+    r"\{\{-?\s*\$?\.Values\.(?P<path>[\w.]+)\s*(?:\|\s*(?:quote|int|int64)\s*)?-?\}\}"
 )
 """This captures `output.port` in `{{ .Values.output.port | quote }}`."""
 _COMPUTED_BY_TEMPLATES = "the chart's templates compute a part of the config that must change"
@@ -55,6 +55,8 @@ class _TracedHunk:
 
 
 class _PrintedValue(NamedTuple):
+    """Names a value that a template prints, and the text that it must print instead."""
+
     path: KeyPath
     new_text: str
 
@@ -62,38 +64,54 @@ class _PrintedValue(NamedTuple):
 def transfer_proposals(before: str, after: str, values: ReleaseValues) -> Iterator[Proposal]:
     """Yield changes of the sources that may make the chart render `after` in place of `before`.
 
+    The first two proposals change the most likely sources. A caller that asks for more has found
+    that these did not work, so the next two leave those sources out.
+
     Raises:
-        NotExpressible: none of the remaining sources can take the change.
+        NotExpressible: none of the remaining sources can take the change. This is the usual end.
     """
+    sources = _collect_sources(values)
+    for _ in range(_SIMILAR_TEXTS_MAX):
+        hunks = _trace_hunks(before.split("\n"), after.split("\n"), sources)
+        yield _prefer_printed_values(hunks, sources, values.effective)
+        yield _edit_sources(hunks, sources)
+
+        tried = {hunk.anchor.source for hunk in hunks}
+        sources = {source: text for source, text in sources.items() if source not in tried}
+
+
+def _collect_sources(values: ReleaseValues) -> dict[Source, str]:
     sources: dict[Source, str] = {}
     for path, value in walk(values.effective):
         if isinstance(value, str) and "\n" in value.strip():
             sources[path] = str(values.as_written(path))
     for file in values.files:
         sources[file] = values.text_of(file)
-
-    for _ in range(_SIMILAR_TEXTS_MAX):
-        hunks = _trace_hunks(before.split("\n"), after.split("\n"), sources)
-        yield _prefer_printed_values(hunks, sources, values.effective)
-        yield _edit_sources(hunks, sources)
-
-        # Neither proposal worked, so the config must come from other sources.
-        for source in {hunk.anchor.source for hunk in hunks}:
-            del sources[source]
+    return sources
 
 
 def _trace_hunks(
     before: list[str], after: list[str], sources: dict[Source, str]
 ) -> list[_TracedHunk]:
     origins = trace_origins(before, sources)
+    non_blank = [index for index, line in enumerate(before) if line.strip()]
+
     traced_hunks = []
-    traced_changes = []
+    seen_changes = set()
     for hunk in hunks_between(before, after):
-        change = (before[hunk.start : hunk.end], hunk.lines)
-        if traced := _trace_hunk(hunk, before, origins):
+        old_indexes = [index for index in range(hunk.start, hunk.end) if before[index].strip()]
+        if old_indexes:
+            traced = _trace_replacement(hunk, old_indexes, origins)
+        else:
+            traced = _trace_insertion(hunk, non_blank, origins)
+
+        # A template's loop renders one line several times, and only one copy can be traced.
+        change = (tuple(before[hunk.start : hunk.end]), tuple(hunk.lines))
+        is_repetition = change in seen_changes
+        seen_changes.add(change)
+        if traced:
             traced_hunks.append(traced)
-            traced_changes.append(change)
-        elif change not in traced_changes:  # A template's loop renders one line several times.
+        elif not is_repetition:
             raise NotExpressible(_COMPUTED_BY_TEMPLATES)
 
     if not traced_hunks:
@@ -101,28 +119,30 @@ def _trace_hunks(
     return traced_hunks
 
 
-def _trace_hunk(
-    hunk: Hunk, rendered: list[str], origins: dict[int, LineOrigin]
+def _trace_replacement(
+    hunk: Hunk, old_indexes: list[int], origins: dict[int, LineOrigin]
 ) -> _TracedHunk | None:
-    """Locate a hunk in a source. Return None if its lines do not come from exactly one source."""
-    non_blank = [index for index, line in enumerate(rendered) if line.strip()]
+    """Locate the lines that a hunk replaces, if they all come from one source."""
+    if not all(index in origins for index in old_indexes):
+        return None
+    replaced = [origins[index] for index in old_indexes]
+    first = replaced[0]
+    if any(line.source != first.source for line in replaced):
+        return None
+    return _TracedHunk(first, start=first.index, replaced=replaced, new_lines=hunk.lines)
 
-    indexes = [index for index in non_blank if index in range(hunk.start, hunk.end)]
-    if indexes:
-        if not all(index in origins for index in indexes):
-            return None
-        replaced = [origins[index] for index in indexes]
-        first = replaced[0]
-        has_one_source = all(line.source == first.source for line in replaced)
-        return _TracedHunk(first, first.index, replaced, hunk.lines) if has_one_source else None
 
-    # An insertion goes after the line above it, or else before the line below it.
+def _trace_insertion(
+    hunk: Hunk, non_blank: list[int], origins: dict[int, LineOrigin]
+) -> _TracedHunk | None:
+    """Place new lines after the origin of the line above, or else before that of the line below."""
     above = [index for index in non_blank if index < hunk.start]
     if above and (anchor := origins.get(above[-1])):
-        return _TracedHunk(anchor, anchor.index + 1, [], hunk.lines)
+        return _TracedHunk(anchor, start=anchor.index + 1, replaced=[], new_lines=hunk.lines)
+
     below = [index for index in non_blank if index >= hunk.end]
     if below and (anchor := origins.get(below[0])):
-        return _TracedHunk(anchor, anchor.index, [], hunk.lines)
+        return _TracedHunk(anchor, start=anchor.index, replaced=[], new_lines=hunk.lines)
     return None
 
 
@@ -130,7 +150,7 @@ def _prefer_printed_values(
     hunks: list[_TracedHunk], sources: dict[Source, str], effective: dict[str, Any]
 ) -> Proposal:
     """Change the value that a line prints where that is enough, and edit the other lines."""
-    new_texts = {}
+    new_texts: dict[tuple[Source, KeyPath], str] = {}  # For a value printed twice, the last wins.
     other_hunks = []
     for hunk in hunks:
         if printed := _printed_value(hunk):
@@ -151,18 +171,23 @@ def _printed_value(hunk: _TracedHunk) -> _PrintedValue | None:
     """Return the value to set, if a hunk changes one line whose only placeholder prints it."""
     if len(hunk.replaced) != 1 or len(hunk.new_lines) != 1:
         return None
-    action = _PRINTS_VALUE.search(hunk.anchor.written)
-    match = rendering_pattern(hunk.anchor.written).fullmatch(hunk.new_lines[0].strip())
-    if not action or not match or len(match.groups()) != 1:
+    placeholder = _PRINTS_VALUE.search(hunk.anchor.written)
+    rendering = rendering_pattern(hunk.anchor.written).fullmatch(hunk.new_lines[0].strip())
+    if not placeholder or not rendering or len(rendering.groups()) != 1:
         return None
+    value_path = tuple(placeholder["path"].split("."))
+    (filled_in,) = rendering.groups()
 
     # More than one word could hide further settings in the value.
-    word = re.fullmatch(r"[\"']?([\w./-]+)[\"']?", match[1])
-    return _PrintedValue(tuple(action[1].split(".")), word[1]) if word else None
+    single_word = re.fullmatch(r"[\"']?(?P<unquoted>[\w./-]+)[\"']?", filled_in)
+    return _PrintedValue(value_path, single_word["unquoted"]) if single_word else None
 
 
 def _full_path(source: Source, path: KeyPath, effective: dict[str, Any]) -> KeyPath:
-    """Resolve a `.Values` path in a text value. In a subchart, it starts at that chart's values."""
+    """Resolve a `.Values` path, which in a subchart starts at that chart's values.
+
+    In the text of `fluent-bit.config.service`, `.Values.flush` means `fluent-bit.flush`.
+    """
     if isinstance(source, Path):
         return path
     for depth in reversed(range(len(source))):

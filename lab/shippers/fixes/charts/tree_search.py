@@ -21,7 +21,7 @@ def has_no_index(path: KeyPath) -> bool:
 
 
 def existing_depth(tree: Any, path: KeyPath) -> int:
-    """Return how many keys of a path lead to a value: 1 for `a.b` in `{"a": {"b": None}}`."""
+    """Return how many keys of a path exist. Null counts as absent, unlike in `has_path`."""
     for depth in range(len(path), 0, -1):
         if value_at(tree, path[:depth]) is not None:
             return depth
@@ -39,29 +39,35 @@ def walk(tree: Any, path: KeyPath = ()) -> Iterator[tuple[KeyPath, Any]]:
             yield from walk(item, (*path, index))
 
 
-def as_texts(tree: Any) -> Any:
+def normalized(tree: Any) -> Any:
     """Return a tree whose keys and scalars are lower-case texts.
 
     Charts and parsers change the types of values, so only this form can be compared. For example,
     `{"Daemon": False}` becomes `{"daemon": "false"}`.
     """
     if isinstance(tree, dict):
-        return {str(key).lower(): as_texts(value) for key, value in tree.items()}
+        return {str(key).lower(): normalized(value) for key, value in tree.items()}
     if isinstance(tree, list):
-        return [as_texts(item) for item in tree]
+        return [normalized(item) for item in tree]
     return str(tree).lower()
 
 
-def text_at(tree: Any, path: KeyPath) -> Any:
-    """Return the part of `as_texts(tree)` at a path, whose keys may have any letter case."""
+def normalized_at(tree: Any, path: KeyPath) -> Any:
+    """Return the part of `normalized(tree)` at a path, whose keys may have any letter case."""
     lower_path = tuple(key.lower() if isinstance(key, str) else key for key in path)
-    return value_at(as_texts(tree), lower_path)
+    return value_at(normalized(tree), lower_path)
+
+
+def count_scalars(tree: Any) -> int:
+    """Return the most that `count_shared_scalars` can give for this tree."""
+    return count_shared_scalars(tree, tree)
 
 
 def count_shared_scalars(left: Any, right: Any) -> int:
     """Return how many scalars two trees have at the same keys, ignoring the order of lists.
 
-    For example, `{"a": 1, "b": [2, 3]}` and `{"a": "1", "b": [3]}` share two scalars.
+    For example, `{"a": 1, "b": [2, 3]}` and `{"a": "1", "b": [3]}` share two scalars. Keys must
+    match in letter case, and one item on the right may match several on the left.
     """
     if isinstance(left, dict) and isinstance(right, dict):
         return sum(count_shared_scalars(left[key], right[key]) for key in left if key in right)
@@ -69,7 +75,7 @@ def count_shared_scalars(left: Any, right: Any) -> int:
     if isinstance(left, list) and isinstance(right, list):
         total = 0
         for item in left:
-            total += max((count_shared_scalars(item, match) for match in right), default=0)
+            total += max((count_shared_scalars(item, other) for other in right), default=0)
         return total
 
-    return int(as_texts(left) == as_texts(right))
+    return int(normalized(left) == normalized(right))

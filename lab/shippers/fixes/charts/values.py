@@ -1,10 +1,12 @@
 """Writes edits into the values of a Helm chart, or into the templates of the user's own chart.
 
-`edit_chart` reads the release's values, and searches for changes that render each edit. It repeats
-the search with other restrictions until two more conditions hold:
+Each edit becomes a *goal*: a setting or a field of the pod that the rendered chart must have. The
+search for values that meet all goals is repeated with other restrictions until:
 
-- The changes alter nothing else in the rendered objects.
-- A change of the chart's own files also works with the team's other values files.
+- the changes alter nothing else in the rendered objects, and
+- a change of the chart's own files also works with the team's other values files.
+
+A *plain* chart is given directly, and not through a *wrapper* such as Flux's HelmRelease.
 """
 
 import functools
@@ -47,8 +49,6 @@ from lab.shippers.fixes.edits import AddVolume, Edit, only_pod_edits
 from lab.shippers.fixes.text.trees import dotted
 from lab.shippers.fixes.user_files import own_chart_folder
 
-_STATE_SWITCH = re.compile(r"(?i)storage|checkpoint|persist")
-
 
 def edit_chart(
     source: ShipperInput,
@@ -64,15 +64,23 @@ def edit_chart(
     Raises:
         NotExpressible: neither the values nor the user's own templates express an edit exactly.
     """
-    with overlaid({}) as read_files:
+    with overlaid({}) as opened_files:  # An empty overlay only records which files are read.
         release = read_input(source, helm, kubectl).release
     if release is None:
         raise NotExpressible("the input has no Helm release")
 
     renderer = _ChartRenderer(source, helm, kubectl)
-    values = _with_hooks(_read_values(source, release, read_files, helm), config, renderer)
+    values = _with_hooks(_read_values(source, release, opened_files, helm), config, renderer)
     own_chart = own_chart_folder(release)
-    editor = _ChartEditor(renderer, release, own_chart, values, config, edits, find_differences)
+    editor = _ChartEditor(
+        renderer=renderer,
+        release=release,
+        own_chart=own_chart,
+        values=values,
+        config=config,
+        edits=edits,
+        find_differences=find_differences,
+    )
 
     changes = editor.find_changes(pod_may_use_values=True)
     if own_chart and _changes_within(own_chart, changes):
@@ -88,26 +96,28 @@ class _ChartRenderer:
     helm: FindProgram
     kubectl: FindProgram
 
-    def with_changes(self, changes: Changes) -> ShipperConfig:
+    def render(self, changes: Changes) -> ShipperConfig:
         draft = render_with(self.source, changes, helm=self.helm, kubectl=self.kubectl)
         return read_config(draft, self.source)
 
-    def with_texts(self, values: ReleaseValues, texts: dict[KeyPath, str]) -> ShipperConfig:
+    def render_with_texts(self, values: ReleaseValues, texts: dict[KeyPath, str]) -> ShipperConfig:
         proposal = [ValueChange("set", path, text) for path, text in texts.items()]
-        return self.with_changes(values.apply(proposal).changes)
+        return self.render(values.apply(proposal).changes)
 
-    def with_set_options(self, entries: list[str]) -> ShipperConfig:
+    def render_with_set_options(self, entries: list[str]) -> ShipperConfig:
         source = self.source.model_copy(update={"set_values": [*self.source.set_values, *entries]})
         return read_config(read_input(source, self.helm, self.kubectl), source)
 
-    def with_only_file(self, chart: Path, changes: Changes, values_file: Path) -> ShipperConfig:
+    def render_with_only_file(
+        self, chart: Path, changes: Changes, values_file: Path
+    ) -> ShipperConfig:
         source = ShipperInput(
             path=str(chart),
             values=[str(values_file)],
             release=self.source.release,
             namespace=self.source.namespace,
         )
-        return replace(self, source=source).with_changes(changes)
+        return replace(self, source=source).render(changes)
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -132,29 +142,41 @@ class _ChartEditor:
     def find_changes(self, *, pod_may_use_values: bool) -> Changes:
         """Return changes that give exactly the intended objects with the tested values."""
         goals = make_goals(self.config, self.edits, pod_may_use_values=pod_may_use_values)
-        result = self._search_exactly(self.values, goals)
+        result = self._search(self.values, goals)
+        if not self.own_chart:
+            return result.changes
 
-        # If a template writes a section only with some values, a new default inside that section
-        # would create it with all values. Such a change must go into another file.
-        if self.own_chart and self.own_chart / "values.yaml" in result.repeating_files:
-            values = self.values.with_read_only(self.own_chart / "values.yaml")
+        # If a template writes `exporters.kafka` only for some installations, a new default for
+        # `exporters.kafka.timeout` would give that exporter to all. It must go into another file.
+        defaults_file = self.own_chart / "values.yaml"
+        if defaults_file in result.files_recreating_sections:
+            values = self.values.with_read_only(defaults_file)
             values = _with_writable_layer(values, self.renderer.source, self.release)
-            result = self._search_exactly(values, goals)
+            result = self._search(values, goals)
         return result.changes
 
-    def _search_exactly(self, values: ReleaseValues, goals: list[Goal]) -> ReleaseValues:
-        """Return the first values found that meet the goals and have no side effect."""
-        if result := self._search_with_state_switch(values, goals):
-            return result
+    def _search(self, values: ReleaseValues, goals: list[Goal]) -> ReleaseValues:
+        """Return values that meet the goals and have no side effect, or raise `NotExpressible`."""
+        render = self.renderer.render
 
-        render = self.renderer.with_changes
+        # First, try the chart's own way to add a volume, such as `storage.enabled: true`.
+        for switch in _storage_switches(values, self.edits):
+            with suppress(NotExpressible, Refused):
+                switched = values.apply([switch])
+                rendered = render(switched.changes)
+                open_goals = [goal for goal in goals if not goal.is_met(rendered)]
+                result = meet_goals(switched, open_goals, render)
+                if not self.find_differences(result.changes):
+                    return result
+
+        # Second, try any values. If these cannot meet the goals, neither can fewer.
         result = meet_goals(values, goals, render)
         differences = self.find_differences(result.changes)
         if not differences:
             return result
 
-        # A chart's value for one setting may also go into the config of another workload. A map
-        # hook, which is a mapping that the chart merges into the config, can avoid that.
+        # A value may also go into the config of another workload. To avoid that, try only the
+        # mappings that the chart merges into this config.
         with suppress(NotExpressible):
             result = meet_goals(replace(values, only_map_hooks=True), goals, render)
             if not self.find_differences(result.changes):
@@ -163,34 +185,21 @@ class _ChartEditor:
         example = differences[0].removesuffix(".")
         raise NotExpressible(f"the changed values also change something else ({example})")
 
-    def _search_with_state_switch(
-        self, values: ReleaseValues, goals: list[Goal]
-    ) -> ReleaseValues | None:
-        """Try the chart's own way to add a volume, such as `storage.enabled: true`."""
-        render = self.renderer.with_changes
-        for switch in _state_switches(values, self.edits):
-            with suppress(NotExpressible, Refused):
-                switched = values.apply([switch])
-                rendered = render(switched.changes)
-                open_goals = [goal for goal in goals if not goal.is_met(rendered)]
-                result = meet_goals(switched, open_goals, render)
-                if not self.find_differences(result.changes):
-                    return result
-        return None
-
     def fit_to_other_values(self, changes: Changes, chart: Path) -> Changes:
         """Return these changes of the user's own chart, or others that fit all its values files."""
         source = self.renderer.source
         untested = untested_values_files(source, chart) if is_plain_chart(source) else []
-        render = functools.partial(self.renderer.with_only_file, chart)
-        pod_edits = only_pod_edits(self.edits)
+        render = functools.partial(self.renderer.render_with_only_file, chart)
 
-        # If a template gives all values files the new config, it must also give them the new pod.
-        if file_without_pod_edits(untested, _changes_within(chart, changes), pod_edits, render):
+        def file_with_old_pod(candidate: Changes) -> Path | None:
+            in_chart = _changes_within(chart, candidate)
+            return file_without_pod_edits(untested, in_chart, only_pod_edits(self.edits), render)
+
+        # If all values files get the new config, they must all get the new pod. An edit of the
+        # pod's template reaches them all, whereas a value may reach only the tested one.
+        if file_with_old_pod(changes):
             changes = self.find_changes(pod_may_use_values=False)
-            if file := file_without_pod_edits(
-                untested, _changes_within(chart, changes), pod_edits, render
-            ):
+            if file := file_with_old_pod(changes):
                 raise NotExpressible(
                     f"with {shown_path(file)}, "
                     "the edited chart has the new config without the changes of the pod"
@@ -210,21 +219,22 @@ def _changes_within(chart: Path, changes: Changes) -> Changes:
 
 
 def _read_values(
-    source: ShipperInput, release: Release, read_files: Sequence[Path], helm: FindProgram
+    source: ShipperInput, release: Release, opened_files: Sequence[Path], helm: FindProgram
 ) -> ReleaseValues:
     try:
         chart = read_chart_values(release, str(helm()))
     except Refused as error:
         raise NotExpressible(f"the lab cannot {error.tried} to read its values") from None
 
-    files = [] if is_plain_chart(source) else wrapper_files(source)
-    layers = find_layers(release, files, read_files)
+    input_files = [] if is_plain_chart(source) else wrapper_files(source)
+    layers = find_layers(release, input_files, opened_files)
+    template_files = []
     if folder := own_chart_folder(release):
-        files += _template_files(folder, chart.templates)
+        template_files = _template_files(folder, chart.templates)
         if not layers and is_plain_chart(source):
             layers.append(Layer("values.yaml", folder / "values.yaml"))
 
-    text_files = [file for file in files if _is_text(file)]
+    text_files = [file for file in input_files + template_files if _is_text(file)]
     values = ReleaseValues(chart, layers, release.settings, text_files, chart.effective)
     return _with_writable_layer(values, source, release)
 
@@ -236,8 +246,10 @@ def _with_hooks(
 
     They render the chart several times, so each runs at most once, and only if it is needed.
     """
-    render_texts = functools.partial(renderer.with_texts, values)
-    map_hooks = functools.partial(find_map_hooks, values.chart, config, renderer.with_set_options)
+    render_texts = functools.partial(renderer.render_with_texts, values)
+    map_hooks = functools.partial(
+        find_map_hooks, values.chart, config, renderer.render_with_set_options
+    )
     text_hooks = functools.partial(find_text_hooks, values.chart, config, render_texts)
     return replace(
         values, map_hooks=functools.cache(map_hooks), text_hooks=functools.cache(text_hooks)
@@ -276,7 +288,7 @@ def _is_text(file: Path) -> bool:
     return True
 
 
-def _state_switches(values: ReleaseValues, edits: Sequence[Edit]) -> list[ValueChange]:
+def _storage_switches(values: ReleaseValues, edits: Sequence[Edit]) -> list[ValueChange]:
     """Return a change that turns on each storage switch, if the templates name an edit's volume."""
     mount_paths = [edit.mount_path for edit in edits if isinstance(edit, AddVolume)]
     if not any(path in values.chart.templates for path in mount_paths):
@@ -284,6 +296,7 @@ def _state_switches(values: ReleaseValues, edits: Sequence[Edit]) -> list[ValueC
 
     switches = []
     for path, value in walk(values.effective):
-        if value is False and has_no_index(path) and _STATE_SWITCH.search(dotted(path)):
+        is_off = value is False and has_no_index(path)
+        if is_off and re.search(r"(?i)storage|checkpoint|persist", dotted(path)):
             switches.append(ValueChange("set", path, True))
     return switches

@@ -1,9 +1,10 @@
-"""Finds the file, and the path within that file, of each set of a release's Helm values.
+"""Finds where the user has written a release's Helm values, so that a fix can edit them there.
 
-A *wrapper* installs a chart and carries its values: Flux's HelmRelease, Argo CD's Application, a
-helmfile, or a kustomization with `helmCharts`. Reading the input tells only that some values come
-from, say, `spec.values` of the HelmRelease "agent". This module searches the user's files for that
-object, and returns its location as a `Layer`.
+A *wrapper* installs a chart: Flux's HelmRelease, Argo CD's Application, a helmfile, or a
+kustomization with `helmCharts`. For the values in a wrapper, the lab knows only their *origin*,
+such as `spec.values` of the HelmRelease "agent". This module turns that into a *layer*, such as
+`spec.values` in the second document of apps/agent.yaml. Values whose file is not found, or that
+come from a Secret or a pipe, give a read-only layer.
 """
 
 from collections.abc import Iterator, Sequence
@@ -59,18 +60,23 @@ def wrapper_files(source: ShipperInput) -> list[Path]:
 
 
 def _files_at(path: Path) -> list[Path]:
-    """Return the files of the kustomization that a path belongs to, or else the path's own."""
-    is_folder = path.is_dir()
-    kustomization = kustomization_file(path if is_folder else path.parent)
-    if kustomization and (
-        is_folder or path.name in KUSTOMIZATION_NAMES or refers_to(kustomization, path)
-    ):
+    """Return the files that a path stands for: a kustomization's, a folder's, or the one file."""
+    if kustomization := _owning_kustomization(path):
         return list(_kustomization_files(kustomization, seen=set()))
+    if path.is_dir():
+        yaml_files = [file for file in path.iterdir() if file.suffix.lower() in YAML_SUFFIXES]
+        return sorted(map(real_path, yaml_files))
+    return [path]
 
-    if not is_folder:
-        return [path]
-    yaml_files = [file for file in path.iterdir() if file.suffix.lower() in YAML_SUFFIXES]
-    return sorted(map(real_path, yaml_files))
+
+def _owning_kustomization(path: Path) -> Path | None:
+    """Return a folder's kustomization, or the one beside a file if it is or names that file."""
+    if path.is_dir():
+        return kustomization_file(path)
+    kustomization = kustomization_file(path.parent)
+    if kustomization and (path.name in KUSTOMIZATION_NAMES or refers_to(kustomization, path)):
+        return kustomization
+    return None
 
 
 def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
@@ -91,50 +97,52 @@ def _kustomization_files(file: Path, seen: set[Path]) -> Iterator[Path]:
     yield real_path(file)
 
 
-def find_layers(release: Release, files: Sequence[Path], read_files: Sequence[Path]) -> list[Layer]:
+def find_layers(
+    release: Release, input_files: Sequence[Path], opened_files: Sequence[Path]
+) -> list[Layer]:
     """Return the layers of a release's values, from the weakest to the strongest.
 
-    `files` comes from `wrapper_files`. `read_files` also has the files that were only searched.
+    The wrapper and its patches are sought in `input_files`, the result of `wrapper_files`. The
+    other files that were opened to read the input count only if they have the text of the values.
     """
-    all_files = list(dict.fromkeys([*files, *read_files]))
+    all_files = [file for file in dict.fromkeys([*input_files, *opened_files]) if file.is_file()]
     layers = []
     for values in release.values:
         origin = values.origin if isinstance(values, WrappedValues) else None
         if origin is None:
-            writable = _layers_of_values_file(values, all_files)
-        elif origin.kind == "ConfigMap":
-            # A ConfigMap is written out, or generated from a file.
-            writable = _config_map_layers(values.text, origin, all_files)
-            writable = writable or _layers_with_same_text(values, all_files)
+            layer = _values_file_layer(values, all_files)
+            layers.append(layer or _read_only_layer(values))
         elif origin.kind == "Secret":
-            writable = []
+            layers.append(_read_only_layer(values, is_in_secret=True))
+        elif origin.kind == "ConfigMap":  # It is written out, or else generated from a file.
+            layer = _config_map_layer(values.text, origin, all_files)
+            layers.append(layer or _same_text_layer(values, all_files) or _read_only_layer(values))
         else:
-            writable = _layers_in_objects(origin, files)
-        layers += writable or [_read_only_layer(values, origin)]
+            layers += _layers_in_objects(origin, input_files) or [_read_only_layer(values)]
     return layers
 
 
-def _layers_of_values_file(values: TextFile, files: list[Path]) -> list[Layer]:
+def _values_file_layer(values: TextFile, files: list[Path]) -> Layer | None:
+    """Return the file that the values' label names or, if it is not a path, one with their text."""
     named_file = paths.expand_user(values.label)
     if not exists(named_file):
-        return _layers_with_same_text(values, files)
-    return [Layer(values.label, real_path(named_file))] if named_file.is_file() else []
+        return _same_text_layer(values, files)
+    return Layer(values.label, real_path(named_file)) if named_file.is_file() else None
 
 
-def _layers_with_same_text(values: TextFile, files: list[Path]) -> list[Layer]:
-    """Return the first file that consists of these values."""
+def _same_text_layer(values: TextFile, files: list[Path]) -> Layer | None:
     if values.label == _STANDARD_INPUT:
-        return []
-    for file in filter(Path.is_file, files):
+        return None
+    for file in files:
         if _is_same_text(_read_text(file), values.text):
-            return [Layer(shown_path(file), file)]
-    return []
+            return Layer(shown_path(file), file)
+    return None
 
 
-def _read_only_layer(values: TextFile, origin: Origin | None) -> Layer:
+def _read_only_layer(values: TextFile, *, is_in_secret: bool = False) -> Layer:
+    # Piped values may have been decrypted on the way, so they must not be copied into a file.
     path = Path(values.label)
     is_piped = values.label == _STANDARD_INPUT or (exists(path) and not path.is_file())
-    is_in_secret = origin is not None and origin.kind == "Secret"
 
     content = next(iter(yaml_documents(values)), None)
     return Layer(values.label, content=content, is_secret=is_piped or is_in_secret)
@@ -144,16 +152,22 @@ def _layers_in_objects(origin: Origin, files: Sequence[Path]) -> list[Layer]:
     """Return the layers in the object that an origin names, and in the patches of that object."""
     layers_by_name: dict[str, list[Layer]] = {}
     for file in files:
-        for document, tree in enumerate(_documents(file)):
-            for name, holder_path in _find_holders(section(tree), origin.kind):
-                path = holder_path + origin.path
-                is_text = isinstance(value_at(tree, path), str)
-                layer = Layer(shown_path(file), file, document, path, is_text)
-                layers_by_name.setdefault(name, []).append(layer)
+        for name, layer in _named_layers(origin, file):
+            layers_by_name.setdefault(name, []).append(layer)
 
-    # A kustomization may have renamed "agent" to "prod-agent", so take the longest name that fits.
+    # A kustomization may have renamed "agent" to "prod-agent", so take the longest written name
+    # that is a part of the final one.
     names = [name for name in layers_by_name if name in origin.name]
     return layers_by_name[max(names, key=len)] if names else []
+
+
+def _named_layers(origin: Origin, file: Path) -> Iterator[tuple[str, Layer]]:
+    """Yield the name and the layer of each object in a file that is of the origin's kind."""
+    for index, tree in enumerate(_documents(file)):
+        for name, holder_path in _find_holders(section(tree), origin.kind):
+            path = holder_path + origin.path
+            is_text = isinstance(value_at(tree, path), str)
+            yield name, Layer(shown_path(file), file, document=index, path=path, is_text=is_text)
 
 
 def _find_holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPath]]:
@@ -169,14 +183,13 @@ def _find_holders(tree: dict[str, Any], kind: str) -> Iterator[tuple[str, KeyPat
         yield str(section(tree, "metadata").get("name")), ()
 
 
-def _config_map_layers(text: str, origin: Origin, files: list[Path]) -> list[Layer]:
-    """Return the first entry of the origin's ConfigMap that has this text."""
-    for file in filter(Path.is_file, files):
+def _config_map_layer(text: str, origin: Origin, files: list[Path]) -> Layer | None:
+    for file in files:
         for layer in _layers_in_objects(origin, [file]):
             written = value_at(_documents(file)[layer.document], layer.path)
             if layer.is_text and _is_same_text(written, text):
-                return [layer]
-    return []
+                return layer
+    return None
 
 
 def _is_same_text(written: str, used: str) -> bool:

@@ -1,7 +1,8 @@
 """Compares the Kubernetes objects of a patched input with the intended ones.
 
-Both sides are first brought into a normal form. Each remaining difference becomes a sentence, such
-as "In the DaemonSet agent, spec.template.spec.volumes.state is missing."
+Both sides are first normalized: configs are parsed, checksums are removed, and lists such as
+`volumes` become mappings by name. Each remaining difference becomes a sentence, such as "In the
+DaemonSet agent, spec.template.spec.volumes.state is missing."
 """
 
 from collections.abc import Collection, Iterator
@@ -27,6 +28,10 @@ class Location(NamedTuple):
     name: str
     field: KeyPath = ()
 
+    @property
+    def is_whole_object(self) -> bool:
+        return not self.field
+
     def child(self, key: str | int) -> "Location":
         return self._replace(field=(*self.field, key))
 
@@ -49,7 +54,8 @@ def differences(
     """Return a sentence for each difference between the objects. No sentence quotes a value.
 
     `expected` is the original input after `apply_edits`, and `actual` is the patched input. The
-    locations in `unstable`, which come from `unstable_locations`, are ignored.
+    locations in `unstable`, which come from `unstable_locations`, are ignored. If a side cannot be
+    read, the result is one sentence that says why.
     """
     secrets = expected.secrets | actual.secrets | secret_values(expected) | secret_values(actual)
     try:
@@ -58,16 +64,18 @@ def differences(
     except Refused as error:
         return [redact(f"The lab {error.failure}: {error.cause}.", secrets)]
 
-    # An object with a random name is missing under one name, and unexpected under another.
-    renamed_kinds = {location.kind for location in unstable if not location.field}
+    return [
+        redact(difference.describe(), secrets)
+        for difference in _compare_objects(expected_objects, actual_objects)
+        if not _is_unstable(difference.location, unstable)
+    ]
 
-    sentences = []
-    for difference in _compare_objects(expected_objects, actual_objects):
-        location = difference.location
-        is_renamed = not location.field and location.kind in renamed_kinds
-        if location not in unstable and not is_renamed:
-            sentences.append(redact(difference.describe(), secrets))
-    return sentences
+
+def _is_unstable(location: Location, unstable: Collection[Location]) -> bool:
+    if not location.is_whole_object:
+        return location in unstable
+    # An object with a random name has another one in each rendering, so only its kind can match.
+    return any(other.is_whole_object and other.kind == location.kind for other in unstable)
 
 
 def unstable_locations(first: Draft, second: Draft, source: ShipperInput) -> set[Location]:

@@ -14,6 +14,7 @@ from lab.core import paths
 from lab.core.errors import Refused
 from lab.logs.deployment import ShipperInput
 from lab.logs.formats.text import TextFile, decode
+from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.config import wrap_config
 from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.globs import fixed_folder, is_within
@@ -38,7 +39,7 @@ from lab.shippers.fixes.text.config_text import edit_config
 
 
 @dataclass(frozen=True, slots=True)
-class _MainFile:
+class _MainLocation:
     """Locates the config's main file.
 
     Args:
@@ -62,32 +63,22 @@ def edit_config_files(
         Refused: the files cannot be read, or the new file would have a credential.
     """
     config_edits = only_config_edits(edits)
-    pod_edits = only_pod_edits(edits)
-    main_text = config.files[0]
-    main = _locate_main_file(source, main_text, original.name)
-
-    changes: Changes = {}
-    notes = []
-    for file in config.files:
-        file_edits = [edit for edit in config_edits if edit.file == file.path]
-        if not file_edits:
-            continue
-        if file is main_text and main.copy_reason:
-            _refuse_to_copy_credentials(config)
-            changes[main.patched_path] = edit_config(config.program, file.text, file_edits)
-            name = main.patched_path.name
-            notes.append(f"The patched config is the new file {name}, because {main.copy_reason}.")
-        else:
-            path = paths.expand_user(file.label)
-            changes[path] = edit_config(config.program, read_exact(path), file_edits)
+    main_file = config.files[0]
+    location = _locate_main_file(source, main_file, original.name)
+    changes = _edit_files(config, config_edits, location)
 
     contents = {path: encode_for(path, text) for path, text in changes.items()}
-    main_content = contents.get(main.patched_path, main_text.text.encode())
     with overlaid(contents):
-        patched_main = TextFile("", main_text.label, decode(main_content, main_text.label))
-        rendered = wrap_config(patched_main, main.folder, source, original.name)
+        patched_main_file = _as_read_back(main_file, contents.get(location.patched_path))
+        rendered = wrap_config(patched_main_file, location.folder, source, original.name)
     _check_configs(apply_edits(original, source, config_edits), rendered, source)
 
+    notes = []
+    if location.copy_reason and location.patched_path in changes:
+        name = location.patched_path.name
+        notes.append(f"The patched config is the new file {name}, because {location.copy_reason}.")
+
+    pod_edits = only_pod_edits(edits)
     patched = read_config(rendered, source)
     draft = apply_edits(rendered, source, _without_mounted_volumes(pod_edits, patched))
     notes += map(_pod_note, pod_edits)
@@ -95,35 +86,58 @@ def edit_config_files(
     return EditedInput(changes, notes, draft, edits)
 
 
-def _locate_main_file(source: ShipperInput, main: TextFile, name: str) -> _MainFile:
+def _locate_main_file(source: ShipperInput, main_file: TextFile, name: str) -> _MainLocation:
+    new_path = unused_path(name, posixpath.splitext(main_file.path)[1])
     given_path = paths.expand_user(source.path)
     is_stdin = source.path == "-"
-    new_path = unused_path(name, posixpath.splitext(main.path)[1])
 
-    if not is_stdin and not exists(given_path):  # The input names a config that comes with the lab.
-        folder = (paths.project() / main.label).parent
-        return _MainFile(folder, new_path, "a stock shipper's files belong to the lab")
+    is_stock = not is_stdin and not exists(given_path)  # Such a config comes with the lab.
+    if is_stock:
+        folder = (paths.project() / main_file.label).parent
+        return _MainLocation(folder, new_path, "a stock shipper's files belong to the lab")
 
-    path = paths.expand_user(main.label)
-    if not is_stdin and (given_path.is_file() or given_path.is_dir()):
-        return _MainFile(path.parent, path, copy_reason=None)
-    return _MainFile(path.parent, new_path, "the config came from a pipe")
+    path = paths.expand_user(main_file.label)
+    is_piped = is_stdin or not (given_path.is_file() or given_path.is_dir())
+    if is_piped:
+        return _MainLocation(path.parent, new_path, "the config came from a pipe")
+    return _MainLocation(path.parent, path, copy_reason=None)
+
+
+def _edit_files(config: ShipperConfig, edits: list[ConfigEdit], location: _MainLocation) -> Changes:
+    changes: Changes = {}
+    for file in config.files:
+        file_edits = [edit for edit in edits if edit.file == file.path]
+        if not file_edits:
+            continue
+        if file is config.files[0] and location.copy_reason:
+            _refuse_to_copy_credentials(config)
+            changes[location.patched_path] = edit_config(config.program, file.text, file_edits)
+        else:
+            path = paths.expand_user(file.label)
+            changes[path] = edit_config(config.program, read_exact(path), file_edits)
+    return changes
+
+
+def _as_read_back(file: TextFile, new_content: bytes | None) -> TextFile:
+    """Return a file as the lab would read it from disk, with its new content if it has any."""
+    content = file.text.encode() if new_content is None else new_content
+    return TextFile(path="", label=file.label, text=decode(content, file.label))
 
 
 def _refuse_to_copy_credentials(config: ShipperConfig) -> None:
-    main = config.files[0]
-    if has_secret(main.text, config_credentials(config)):
+    main_file = config.files[0]
+    if has_secret(main_file.text, config_credentials(config)):
         cause = "the patch would copy a credential into a new file"
-        raise Refused(f"patch {main.label}", cause, "give the config as a file")
+        raise Refused(f"patch {main_file.label}", cause, "give the config as a file")
 
 
 def _check_configs(expected: Draft, rendered: Draft, source: ShipperInput) -> None:
-    # Ignore the DaemonSet. It is the lab's own, and gets a volume for each folder in which the
-    # config keeps state.
+    # The lab's own DaemonSet gets a volume for each folder of state, so it differs in any case.
+    # To leave it out of the comparison, both sides get the expected one.
     objects = [item for item in rendered.objects if item["kind"] != "DaemonSet"]
     objects += [item for item in expected.objects if item["kind"] == "DaemonSet"]
-    if sentences := differences(expected, replace(rendered, objects=objects), source):
-        raise NotExpressible.of_differences(sentences)
+    if found_differences := differences(expected, replace(rendered, objects=objects), source):
+        raise NotExpressible.of_differences(found_differences)
 
 
 def _without_mounted_volumes(edits: list[PodEdit], config: ShipperConfig) -> list[PodEdit]:
@@ -174,5 +188,6 @@ def _state_notes(
 
 
 def _state_folders(config: ShipperConfig) -> set[str]:
+    # `fixed_folder` drops the last part of a path, unless a slash follows it.
     folders = [f"{folder}/" for folder in config.settings.state_folders]
     return {fixed_folder(path) for path in [*config.settings.state_files, *folders]}

@@ -20,6 +20,9 @@ from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree, 
 from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.overlay import exists
 
+_USUAL_NAME = re.compile(r"[\w./+@=,-]+", re.ASCII)
+_BYTE_TO_ESCAPE = re.compile(rb'[^ -~]|["\\]')  # All but printable ASCII, and `"` and `\`.
+
 
 @dataclass(frozen=True, slots=True)
 class ChangedFile:
@@ -42,7 +45,10 @@ class ChangedFile:
 
 
 def folder_to_apply_in(files: Sequence[ChangedFile]) -> Path:
-    """Return the files' git repository, or else the current folder or their common parent."""
+    """Return the files' git repository, or else the current folder if it contains them all.
+
+    The last resort is their common parent.
+    """
     current = Path.cwd()
     parents = [file.path.parent for file in files]
     common = Path(os.path.commonpath(parents or [current]))
@@ -57,27 +63,30 @@ def git_diff(files: Sequence[ChangedFile], folder: Path) -> bytes:
     """Return the exact diff, with paths relative to the folder."""
     parts = []
     for file in files:
-        parts.append(_header(file, folder, in_ascii=True).encode())
+        parts.append(_header(file, folder, is_for_git=True).encode())
         parts += _hunk_lines(file.old or b"", file.new)
     return b"".join(parts)
 
 
 def readable_diff(files: Sequence[ChangedFile], folder: Path, secrets: Iterable[str]) -> str:
     """Return the diff with `***` for these secrets, and for any credential in the files."""
-    hidden = set(secrets)
-    for file in files:
-        hidden |= _secrets_in(file.old_text) | _secrets_in(file.new_text)
-
-    # A diff may show only some lines of a secret, and a YAML block indents them.
-    secret_lines = {line.strip() for secret in hidden for line in secret.splitlines()}
-    hidden |= {line for line in secret_lines if len(line) >= SECRET_LENGTH_MIN}
-
+    hidden = _texts_to_hide(files, secrets)
     parts = []
     for file in files:
-        parts.append(_header(file, folder, in_ascii=False))
+        parts.append(_header(file, folder, is_for_git=False))
         lines = _hunk_lines(file.old_text.encode(), file.new_text.encode())
         parts += [_redact_line(line.decode(), hidden) for line in lines]
     return "".join(parts)
+
+
+def _texts_to_hide(files: Sequence[ChangedFile], known_secrets: Iterable[str]) -> set[str]:
+    secrets = set(known_secrets)
+    for file in files:
+        secrets |= _secrets_in(file.old_text) | _secrets_in(file.new_text)
+
+    # A diff may show only some lines of a secret, and a YAML block indents them.
+    lines = {line.strip() for secret in secrets for line in secret.splitlines()}
+    return secrets | {line for line in lines if len(line) >= SECRET_LENGTH_MIN}
 
 
 def _redact_line(line: str, secrets: set[str]) -> str:
@@ -93,34 +102,34 @@ def _secrets_in(text: str) -> set[str]:
     """Return the credentials in a file, also those that are not the shipper's."""
     secrets = set(inline_credentials(text))
     with suppress(Refused):  # A classic config is not YAML.
-        objects = objects_in(TextFile("", "", text))
+        objects = objects_in(TextFile(path="", label="", text=text))
         secrets.update(credentials_in_tree(objects))
-        for item in objects:
-            if item.get("kind") == "Secret":
-                values = strings([section(item, "data"), section(item, "stringData")])
-                secrets.update(value for value in values if len(value.strip()) >= SECRET_LENGTH_MIN)
+        secret_objects = [item for item in objects if item.get("kind") == "Secret"]
+        for item in secret_objects:
+            values = strings([section(item, "data"), section(item, "stringData")])
+            secrets.update(value for value in values if len(value.strip()) >= SECRET_LENGTH_MIN)
     return secrets
 
 
-def _header(file: ChangedFile, folder: Path, *, in_ascii: bool) -> str:
+def _header(file: ChangedFile, folder: Path, *, is_for_git: bool) -> str:
     name = file.path.relative_to(folder).as_posix()
     old_name = f"a/{name}"
     new_name = f"b/{name}"
-    if in_ascii or not name.isprintable():
+    if is_for_git or not name.isprintable():
         old_name = _quote_like_git(old_name)
         new_name = _quote_like_git(new_name)
 
     first_line = f"diff --git {old_name} {new_name}\n"
     if file.old is None:
-        return f"{first_line}new file mode 100644\n--- {os.devnull}\n+++ {new_name}\n"
+        return f"{first_line}new file mode 100644\n--- /dev/null\n+++ {new_name}\n"
     return f"{first_line}--- {old_name}\n+++ {new_name}\n"
 
 
 def _quote_like_git(name: str) -> str:
     r"""Quote an unusual name, with octal escapes: `a/é.yaml` becomes `"a/\303\251.yaml"`."""
-    if re.fullmatch(r"[\w./+@=,-]+", name, flags=re.ASCII):
+    if _USUAL_NAME.fullmatch(name):
         return name
-    escaped = re.sub(rb'[^ -~]|["\\]', lambda byte: b"\\%03o" % ord(byte[0]), os.fsencode(name))
+    escaped = _BYTE_TO_ESCAPE.sub(lambda byte: b"\\%03o" % ord(byte[0]), os.fsencode(name))
     return f'"{escaped.decode()}"'
 
 

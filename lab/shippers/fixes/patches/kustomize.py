@@ -13,7 +13,7 @@ import json
 import re
 import shlex
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -73,22 +73,27 @@ def kustomize_patch(
         selector = _selector(original, item)
         item_files = list(_patch_files(before, item, selector, guessed_namespace))
         files += item_files
-        if item_files and all(file.target for file in item_files):
+        # Kustomize fails by itself if a patch without a `target` finds no object.
+        needs_guard = item_files and all(file.target for file in item_files)
+        if needs_guard:
             guards.append(_guard(selector))
 
     contents = {file.name: file.content for file in files}
-    secrets = secrets_to_keep_out(source, original, config)
-    if any(has_secret(text, secrets) for text in strings(contents)):
-        raise Refused(
-            f"patch {original.label}",
-            "only a kustomize patch can express the edits, "
-            "and it would copy a credential or a value of a Secret into a file",
-            "let the config read that value from a variable, which a Secret sets",
-        )
+    _refuse_secrets(contents, secrets_to_keep_out(source, original, config), original.label)
 
     folder = unused_path(f"{original.name}-fix")
     changes = {folder / "kustomization.yaml": _kustomization_text(files, guards)}
     return changes | {folder / name: _to_yaml(content) for name, content in contents.items()}
+
+
+def _refuse_secrets(contents: Object, secrets: Collection[str], label: str) -> None:
+    if any(has_secret(text, secrets) for text in strings(contents)):
+        raise Refused(
+            f"patch {label}",
+            "only a kustomize patch can express the edits, "
+            "and it would copy a credential or a value of a Secret into a file",
+            "let the config read that value from a variable, which a Secret sets",
+        )
 
 
 def _guard(selector: dict[str, str]) -> Object:
@@ -132,29 +137,30 @@ def _patch_files(
 ) -> Iterator[_PatchFile]:
     """Yield the patches of one ConfigMap, Secret or workload."""
     kind, namespace, name = identity(after)
-    if namespace == guessed_namespace:
-        # The user's cluster has another namespace, so only a target can find the object there.
-        merge_patch = new_object(kind, "", name, after["apiVersion"])
-        merge_target = selector
-    else:
-        merge_patch = new_object(kind, namespace, name, after["apiVersion"])
-        merge_target = None
-
     if kind in ("ConfigMap", "Secret"):
-        field = text_field(kind)
-        changed_texts = _changed_fields(before[field], after[field])
-        if kind == "Secret":  # The new text is in `stringData`, and null deletes the encoded one.
-            merge_patch["data"] = dict.fromkeys(changed_texts)
-        merge_patch[field] = changed_texts
-        yield _PatchFile(_file_name(kind.lower(), name), merge_patch, merge_target)
-        return
+        merged_fields = _changed_texts(before, after)
+    else:
+        # The JSON patch comes first, because a strategic merge may reorder the containers.
+        if operations := _argument_operations(pod_spec(before), pod_spec(after)):
+            yield _PatchFile(_file_name("arguments", name), operations, selector)
+        pod = _pod_additions(pod_spec(before), pod_spec(after))
+        if not pod:
+            return
+        merged_fields = {"spec": {"template": {"spec": pod}}}
 
-    # The JSON patch comes first, because a strategic merge may reorder the containers.
-    if operations := _argument_operations(pod_spec(before), pod_spec(after)):
-        yield _PatchFile(_file_name("arguments", name), operations, selector)
-    if pod := _pod_additions(pod_spec(before), pod_spec(after)):
-        merge_patch["spec"] = {"template": {"spec": pod}}
-        yield _PatchFile(_file_name(kind.lower(), name), merge_patch, merge_target)
+    # If the lab has guessed the namespace, only a target can find the object in the user's cluster.
+    is_guessed = namespace == guessed_namespace
+    header = new_object(kind, "" if is_guessed else namespace, name, after["apiVersion"])
+    target = selector if is_guessed else None
+    yield _PatchFile(_file_name(kind.lower(), name), header | merged_fields, target)
+
+
+def _changed_texts(before: Object, after: Object) -> Object:
+    field = text_field(after["kind"])
+    texts = _changed_fields(before[field], after[field])
+    if after["kind"] == "Secret":  # Each new text is in `stringData`, and null deletes the old one.
+        return {"data": dict.fromkeys(texts, None), field: texts}
+    return {field: texts}
 
 
 def _file_name(prefix: str, object_name: str) -> str:
@@ -163,7 +169,7 @@ def _file_name(prefix: str, object_name: str) -> str:
 
 def _pod_additions(old_pod: Object, new_pod: Object) -> Object:
     """Return the new volumes, mounts, variables and security settings, for a strategic merge."""
-    additions = {}
+    additions: Object = {}
     if volumes := _added_entries(old_pod, new_pod, "volumes"):
         additions["volumes"] = volumes
 
@@ -176,7 +182,7 @@ def _pod_additions(old_pod: Object, new_pod: Object) -> Object:
         }
         changed = {key: value for key, value in fields.items() if value}
         if changed:
-            additions["containers"] = [{"name": new["name"], **changed}]
+            additions.setdefault("containers", []).append({"name": new["name"], **changed})
     return additions
 
 
@@ -226,7 +232,7 @@ def render_kustomize_patch(
     objects = [
         with_encoded_values(item) if item["kind"] == "Secret" else item for item in original.objects
     ]
-    plain_objects = json.loads(json.dumps(objects))
+    plain_objects = json.loads(json.dumps(objects))  # `safe_dump` refuses subclasses of str.
 
     with tempfile.TemporaryDirectory(prefix="cascade-lab-") as folder_name:
         folder = Path(folder_name)

@@ -29,7 +29,7 @@ from lab.shippers.fixes.text.trees import value_at
 from lab.shippers.fixes.text.yaml_text import edit_yaml, parse_yaml
 
 ATTEMPTS_MAX = 8
-"""Chosen: a base and a few overlays may each have a copy, and each attempt renders the input."""
+"""A base and a few overlays may each have a copy, and each attempt renders the input."""
 _CONTAINERS_PATH = (*POD_PATH, "containers")
 
 
@@ -45,10 +45,10 @@ class _WrittenObject:
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _Candidate:
-    """Holds one copy of a config or of the DaemonSet, as a file and the edit of its text."""
+    """Holds a file with one copy of a config or of the DaemonSet, and how to edit that copy."""
 
     file: Path
-    edit: Callable[[str], str]
+    rewrite: Callable[[str], str]
 
 
 def edit_manifests(
@@ -70,7 +70,7 @@ def edit_manifests(
         edited = dict(texts)
         try:
             for candidate in candidates:
-                edited[candidate.file] = candidate.edit(edited[candidate.file])
+                edited[candidate.file] = candidate.rewrite(edited[candidate.file])
         except Refused as error:
             errors.append(NotExpressible(f"the lab {error.failure}: {error.cause}"))
             continue
@@ -80,13 +80,16 @@ def edit_manifests(
         if not differences:
             return changes
         errors.append(NotExpressible.of_differences(differences))
-    raise errors[0]
+    raise errors[0]  # There is always an attempt, and the first is the most likely one.
 
 
 def _combinations(
     config: ShipperConfig, edits: Sequence[Edit], texts: dict[Path, str]
 ) -> Iterator[Sequence[_Candidate]]:
-    """Yield each way to pick one copy of every config file, and of the DaemonSet, to be edited."""
+    """Yield each way to pick one copy of every config file, and of the DaemonSet, to be edited.
+
+    All copies of the config are tried with the most likely DaemonSet before the next one is.
+    """
     objects = [item for file, text in texts.items() for item in _objects_in(file, text)]
 
     copies_by_config = []
@@ -151,41 +154,47 @@ def _find_config(
         field = text_field(str(item.content.get("kind")))
         for key, text in section(item.content, field).items():
             if is_config(text):
-                edit = partial(_edit_embedded, item.document, (*item.path, field, key), edit_text)
-                candidates.append(_Candidate(item.file, edit))
+                candidates.append(_embedded_candidate(item, (field, key), edit_text))
 
     if not candidates:
         raise NotExpressible(f"none of your files has {config_file.label} as plain text")
     return candidates
 
 
-def _edit_embedded(
-    document: int, path: KeyPath, edit_text: Callable[[str], str], manifest: str
-) -> str:
-    """Edit a config that is a string in a manifest, such as at `("data", "fluent-bit.conf")`."""
-    old_config = value_at(parse_yaml(manifest, document), path)
-    return edit_yaml(manifest, "set", path, edit_text(old_config), document=document)
+def _embedded_candidate(
+    item: _WrittenObject, keys: KeyPath, edit_text: Callable[[str], str]
+) -> _Candidate:
+    """Locate a config that is a string in an object, such as at `("data", "fluent-bit.conf")`."""
+    path = item.path + keys
+
+    def rewrite(manifest: str) -> str:
+        old_config = value_at(parse_yaml(manifest, item.document), path)
+        return edit_yaml(manifest, "set", path, edit_text(old_config), document=item.document)
+
+    return _Candidate(item.file, rewrite)
 
 
 def _find_daemon_sets(
     config: ShipperConfig, objects: Sequence[_WrittenObject]
 ) -> list[_WrittenObject]:
-    """Return the DaemonSets that have the shipper's container, with the most likely one first."""
+    """Return the DaemonSets that have the shipper's container, with the most likely one first.
+
+    A whole object comes before an overlay's patch, which has no selector. Then comes the longest
+    name that is a part of the rendered one, since "agent" may have been renamed to "prod-agent".
+    """
     workload = config.container.workload
     container_name = config.container.spec["name"]
 
     def rank(daemon_set: _WrittenObject) -> tuple[bool, bool, int]:
-        is_patch = not section(daemon_set.content, "spec", "selector")
+        is_whole = bool(section(daemon_set.content, "spec", "selector"))
         name = str(section(daemon_set.content, "metadata").get("name"))
-        # A kustomization may have renamed "agent" to "prod-agent", so the longest part fits best.
-        is_part_of_name = name in workload["metadata"]["name"]
-        return is_patch, not is_part_of_name, -len(name)
+        return is_whole, name in workload["metadata"]["name"], len(name)
 
     daemon_sets = [item for item in objects if item.content.get("kind") == "DaemonSet"]
     matching = [item for item in daemon_sets if container_name in _container_names(item.content)]
     if not matching:
         raise NotExpressible(f"none of your files has the {title(workload)}")
-    return sorted(matching, key=rank)
+    return sorted(matching, key=rank, reverse=True)
 
 
 def _container_names(daemon_set: Object) -> list[Any]:

@@ -12,6 +12,7 @@ from lab.core.formatting import join_with_and
 from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.detect import is_plain_chart
 from lab.logs.inputs.draft import Draft, dns_label
+from lab.shippers.fixes.config import made_up_namespace
 
 _OTHER_NAMES = {"release": "second-name", "namespace": "second-namespace"}
 """Each key is a field of `ShipperInput`, and the name of its option."""
@@ -27,7 +28,7 @@ def guessed_names(source: ShipperInput, draft: Draft) -> dict[str, str]:
     names = {}
     if release.is_name_guessed:
         names["release"] = release.name
-    if not source.namespace and release.namespace == f"shipper-{dns_label(release.name)}":
+    if not source.namespace and release.namespace == made_up_namespace(dns_label(release.name)):
         names["namespace"] = release.namespace
     return names
 
@@ -47,6 +48,7 @@ def check_names(
     guessed = guessed_names(source, draft)
 
     def survives_renaming(fields: Iterable[str]) -> bool:
+        """Render with other names in these fields. The remaining names stay as they were."""
         other_names = {field: _OTHER_NAMES[field] for field in fields}
         return fits(source.model_copy(update=guessed | other_names))
 
@@ -57,6 +59,7 @@ def check_names(
 
     if guessed and not survives_renaming(guessed):
         needed = [field for field in guessed if not survives_renaming([field])]
+        # If each name can change by itself, the patch depends on their combination.
         raise _ask_for_names(draft, needed or list(guessed))
 
     # The patch depends only on names that the user gave.

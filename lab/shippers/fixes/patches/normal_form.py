@@ -29,25 +29,33 @@ _SAME_IF_EMPTY = (*_KEY_BY_UNORDERED_LIST, "annotations", "args", "securityConte
 def normal_objects(draft: Draft, source: ShipperInput) -> dict[tuple[str, str, str], Object]:
     """Return the rendered objects in their normal form, by their kind, namespace and name."""
     config = read_config(draft, source)
-    key_by_file = config.container.keys_by_path()
-    config_keys = {key_by_file[file.path] for file in config.files if file.path in key_by_file}
+    mounted = config.container.keys_by_path()
+    config_entries = {mounted[file.path] for file in config.files if file.path in mounted}
     stable_names = _names_without_hashes(draft)
 
     objects = {}
     for item in draft.objects:
         kind, namespace, name = identity(item)
         normal = _normal_form(item, stable_names)
-
-        # In the ConfigMap or Secret that holds the config, replace its text by the parsed tree.
-        is_beside_shipper = namespace in ("", config.container.namespace)
-        for key in config_keys:
-            if is_beside_shipper and key.kind == kind and key.name == name:
-                text = item[text_field(kind)][key.key]
-                with suppress(Refused):  # A script, or another file that is no config, stays text.
-                    normal[text_field(kind)][key.key] = _parse(config.program, text) or text
-
+        if namespace in ("", config.container.namespace):
+            keys = [
+                entry.key for entry in config_entries if (entry.kind, entry.name) == (kind, name)
+            ]
+            _parse_config_entries(item, normal, keys, config.program)
         objects[kind, namespace, stable_names.get(name, name)] = normal
     return objects
+
+
+def _parse_config_entries(item: Object, normal: Object, keys: list[str], program: str) -> None:
+    """Put parsed configs into an object's normal form. A script or the like stays a text."""
+    for key in keys:
+        field = text_field(item["kind"])
+        text = item[field][key]
+        with suppress(Refused):
+            tree = parse_config(program, text)
+            if program == "fluent-bit":
+                _lowercase_input_keys(tree)
+            normal[field][key] = tree or text
 
 
 def _names_without_hashes(draft: Draft) -> dict[str, str]:
@@ -64,7 +72,6 @@ def _names_without_hashes(draft: Draft) -> dict[str, str]:
 
 
 def _normal_form(tree: Any, stable_names: dict[str, str]) -> Any:
-    """Return a normalized copy of an object, or of a part of one."""
     if isinstance(tree, str):
         return stable_names.get(tree, tree)
     if isinstance(tree, list):
@@ -72,7 +79,11 @@ def _normal_form(tree: Any, stable_names: dict[str, str]) -> Any:
     if not isinstance(tree, dict):
         return tree
     fields = {key: _normal_form(value, stable_names) for key, value in tree.items()}
+    return _normalize_fields(fields)
 
+
+def _normalize_fields(fields: Object) -> Object:
+    """Normalize a mapping at any depth, since a pod's place differs between kinds of workload."""
     if isinstance(fields.get("annotations"), dict):
         fields["annotations"] = _without_checksums(fields["annotations"])
     for field, key in _KEY_BY_UNORDERED_LIST.items():
@@ -114,12 +125,9 @@ def _by_key(entries: list[Any], key: str) -> Object | list[Any]:
     return by_name
 
 
-def _parse(program: str, text: str) -> dict[str, Any]:
-    tree = parse_config(program, text)
-    if program == "fluent-bit":
-        # Fluent Bit ignores the letter case, and a patch may write an input's key in upper case.
-        for settings in sections(section(tree, "pipeline").get("inputs")):
-            other_spellings = [key for key in settings if key.lower() not in settings]
-            for key in other_spellings:
-                settings[key.lower()] = settings.pop(key)
-    return tree
+def _lowercase_input_keys(tree: dict[str, Any]) -> None:
+    """Turn "DB" into "db", unless an input has both. Fluent Bit ignores the letter case."""
+    for settings in sections(section(tree, "pipeline").get("inputs")):
+        other_spellings = [key for key in settings if key.lower() not in settings]
+        for key in other_spellings:
+            settings[key.lower()] = settings.pop(key)

@@ -7,8 +7,8 @@ messages. Only `write_patch` changes a file.
 
 import os
 import stat
-from collections.abc import Callable, Iterable, Sequence
-from contextlib import ExitStack, suppress
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
@@ -80,16 +80,18 @@ def make_patch(
     """Return the patch that makes these edits and changes nothing else. No file is written.
 
     The edits go into the user's own files, or else into a kustomize patch for the rendered objects.
-    A chart is also rendered under other names. `find_edits` says what the patch must do there,
-    which by default is to make the same edits.
+    A chart is also rendered under another release name and namespace, in case the lab has guessed
+    them. An edit may contain such a name, as a path /var/lib/RELEASE would, so `find_edits` gives
+    the edits for that rendering. By default, they are the same.
 
     Raises:
         Refused: the input cannot be read, no patch gives the intended objects, or the patch would
             copy a secret or depend on a guessed name. The message has no secret.
     """
-    with overlaid({}) as read_files:
+    with overlaid({}) as read_files:  # An empty overlay only records which files are read.
         draft = read_input(source, helm, kubectl)
 
+    # Reading the config can fail with a secret in the message, so collect these first.
     secrets = draft.secrets | secret_values(draft)
     try:
         config = read_config(draft, source)
@@ -135,20 +137,25 @@ def _fits_other_names(
     try:
         draft = read_input(source, original.helm, original.kubectl)
         config = read_config(draft, source)
-    except Refused:  # The input itself rules these names out.
+    except Refused:  # Even the unpatched input rules these names out, so the user cannot have them.
         return True
     renamed = replace(original, source=source, draft=draft, config=config)
 
     # The config's edits may depend on the names. The pod's edits must be the same.
     config_edits = only_config_edits(find_edits(config) if find_edits else edited.edits)
+    return _gives_edits(renamed, edited, [*config_edits, *only_pod_edits(edited.edits)])
+
+
+def _gives_edits(original: OriginalInput, edited: EditedInput, edits: Sequence[Edit]) -> bool:
+    """Return whether the changed files make exactly these edits in an input."""
     try:
-        check = PatchCheck.for_edits(renamed, [*config_edits, *only_pod_edits(edited.edits)])
+        check = PatchCheck.for_edits(original, edits)
         if not edited.is_kustomization:
             return not check.find_differences(edited.changes)
-        actual = renamed.render_kustomized(edited.changes)
+        actual = original.render_kustomized(edited.changes)
     except Refused:
         return False
-    return not differences(check.expected, actual, source)
+    return not differences(check.expected, actual, original.source)
 
 
 def _changed_files(changes: Changes) -> tuple[ChangedFile, ...]:
@@ -171,16 +178,23 @@ def write_patch(patch: Patch) -> None:
         Refused: a file has changed since it was read, or cannot be written.
     """
     with ExitStack() as undo:
-        try:
-            for file in patch.files:
+        for file in patch.files:
+            with _explaining_errors(file, patch.folder):
                 _refuse_if_changed(file)
-            for file in patch.files:
+        for file in patch.files:
+            with _explaining_errors(file, patch.folder):
                 _write_undoably(file, undo)
-        except OSError as error:
-            cause = error.strerror or str(error)
-            advice = f"apply the patch yourself, with `git apply` in {patch.folder}"
-            raise Refused(f"write {shown_path(file.path)}", cause, advice) from None
-        undo.pop_all()
+        undo.pop_all()  # All files are written, so nothing is undone.
+
+
+@contextmanager
+def _explaining_errors(file: ChangedFile, folder: Path) -> Iterator[None]:
+    try:
+        yield
+    except OSError as error:
+        cause = error.strerror or str(error)
+        advice = f"apply the patch yourself, with `git apply` in {folder}"
+        raise Refused(f"write {shown_path(file.path)}", cause, advice) from None
 
 
 def _refuse_if_changed(file: ChangedFile) -> None:
@@ -221,4 +235,4 @@ def _write(path: Path, content: bytes) -> None:
     write_atomically(path, content, mode=mode)
     with suppress(PermissionError):  # Only root can keep another user as the owner.
         os.chown(path, old.st_uid, old.st_gid)
-    path.chmod(mode)
+    path.chmod(mode)  # Changing the owner clears the setuid and setgid bits.

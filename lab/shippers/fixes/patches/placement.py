@@ -1,10 +1,11 @@
 """Decides which files get the edits of an input that consists of Kubernetes objects.
 
-There are three attempts, and the first one that renders exactly the intended objects wins:
+There are four attempts, and the first one that renders exactly the intended objects wins:
 
 1. Edit the user's own files: the manifests, or a chart's values and templates.
-2. If a chart takes no environment variables, try again with a volume that needs none.
-3. Write a kustomize patch for the rendered objects.
+2. If the user keeps the config outside the chart, edit it there, and only the pod in the chart.
+3. If a chart takes no environment variables, try both again with a volume that needs none.
+4. Write a kustomize patch for the rendered objects.
 """
 
 from collections.abc import Sequence
@@ -50,7 +51,6 @@ class OriginalInput:
     kubectl: FindProgram
 
     def render_with(self, changes: Changes) -> Draft:
-        """Return the objects that the input has after changes of its files."""
         return render_with(self.source, changes, helm=self.helm, kubectl=self.kubectl)
 
     def render_kustomized(self, changes: Changes) -> Draft:
@@ -77,31 +77,38 @@ class PatchCheck:
 
     def find_differences(self, changes: Changes) -> list[str]:
         """Render the input with the changes, and describe each difference in a sentence."""
-        if any(changes == accepted for accepted, _ in self._accepted):
-            return []
+        _, mismatches = self._render_and_compare(changes)
+        return mismatches
+
+    def checked_draft(self, changes: Changes) -> Draft:
+        """Return the rendered input, or raise `NotExpressible` if it is not the expected one."""
+        draft, mismatches = self._render_and_compare(changes)
+        if draft is None or mismatches:
+            raise NotExpressible.of_differences(mismatches)
+        return draft
+
+    def _render_and_compare(self, changes: Changes) -> tuple[Draft | None, list[str]]:
+        """Return the rendered input, or None if it does not render, and the differences."""
+        for accepted, draft in self._accepted:
+            if accepted == changes:
+                return draft, []
         original = self.original
         try:
             actual = original.render_with(changes)
         except Refused as error:
-            return [f"The lab {error.failure}: {error.cause}."]
-        sentences = differences(self.expected, actual, original.source)
+            return None, [f"The lab {error.failure}: {error.cause}."]
+        mismatches = differences(self.expected, actual, original.source)
 
         # A chart may print a random value or the time. To learn where, it is rendered unchanged
         # once more, and only now, so that the time has changed too.
-        if sentences and original.draft.kind == "chart":
+        if mismatches and original.draft.kind == "chart":
             again = read_input(original.source, original.helm, original.kubectl)
             if unstable := unstable_locations(original.draft, again, original.source):
-                sentences = differences(self.expected, actual, original.source, unstable)
+                mismatches = differences(self.expected, actual, original.source, unstable)
 
-        if not sentences:
+        if not mismatches:
             self._accepted.append((dict(changes), actual))
-        return sentences
-
-    def checked_draft(self, changes: Changes) -> Draft:
-        """Return the rendered input, or raise `NotExpressible` if it is not the expected one."""
-        if sentences := self.find_differences(changes):
-            raise NotExpressible.of_differences(sentences)
-        return next(draft for accepted, draft in self._accepted if accepted == changes)
+        return actual, mismatches
 
 
 def place_edits(original: OriginalInput, edits: Sequence[Edit]) -> EditedInput:
@@ -116,20 +123,21 @@ def place_edits(original: OriginalInput, edits: Sequence[Edit]) -> EditedInput:
         return EditedInput({}, [], original.draft, ())
 
     try:
-        return _in_users_files(check, edits)
+        return _patch_user_files(check, edits)
     except NotExpressible as error:
         reason = error.reason
 
+    # The fixes add one volume, for the state. Its subfolder is named by environment variables.
     volumes = [edit for edit in edits if isinstance(edit, AddVolume)]
-    with_subfolder = [volume for volume in volumes if volume.subfolder]
-    if with_subfolder and original.draft.kind == "chart":
+    volume = next((volume for volume in volumes if volume.subfolder), None)
+    if volume and original.draft.kind == "chart":
         with suppress(NotExpressible):
-            return _without_subfolder(original, edits, with_subfolder[0])
+            return _patch_without_subfolder(original, edits, volume)
 
-    return _as_kustomization(check, edits, reason)
+    return _patch_with_kustomize(check, edits, reason)
 
 
-def _in_users_files(check: PatchCheck, edits: Sequence[Edit]) -> EditedInput:
+def _patch_user_files(check: PatchCheck, edits: Sequence[Edit]) -> EditedInput:
     original = check.original
     changes = _find_changes(check, edits)
 
@@ -156,10 +164,12 @@ def _find_changes(check: PatchCheck, edits: Sequence[Edit]) -> Changes:
 
     try:
         return _edit_chart(original, edits, check.find_differences)
-    except NotExpressible:
-        with suppress(NotExpressible):
-            return _edit_config_beside_chart(check, edits)
-        raise  # The user is told why the chart could not take the edits.
+    except NotExpressible as error:
+        chart_error = error
+
+    with suppress(NotExpressible):
+        return _edit_config_beside_chart(check, edits)
+    raise chart_error
 
 
 def _edit_chart(
@@ -196,7 +206,7 @@ def _edit_config_beside_chart(check: PatchCheck, edits: Sequence[Edit]) -> Chang
     return config_changes | _edit_chart(original, pod_edits, find_differences)
 
 
-def _without_subfolder(
+def _patch_without_subfolder(
     original: OriginalInput, edits: Sequence[Edit], volume: AddVolume
 ) -> EditedInput:
     """Edit a chart without a subfolder such as `$(STATE_NAMESPACE)`, and without its variables."""
@@ -206,7 +216,7 @@ def _without_subfolder(
             continue
         simpler_edits.append(replace(volume, subfolder="") if edit == volume else edit)
 
-    edited = _in_users_files(PatchCheck.for_edits(original, simpler_edits), simpler_edits)
+    edited = _patch_user_files(PatchCheck.for_edits(original, simpler_edits), simpler_edits)
     edited.notes.append(
         "The chart has no value for environment variables, "
         f"so the state is directly in the node's {volume.source['hostPath']['path']}. "
@@ -215,15 +225,15 @@ def _without_subfolder(
     return edited
 
 
-def _as_kustomization(check: PatchCheck, edits: Sequence[Edit], reason: str) -> EditedInput:
+def _patch_with_kustomize(check: PatchCheck, edits: Sequence[Edit], reason: str) -> EditedInput:
     """Write a kustomize patch. `reason` says why the user's own files cannot take the edits."""
     original = check.original
     source = original.source
     changes = kustomize.kustomize_patch(source, original.draft, check.expected, original.config)
 
     draft = original.render_kustomized(changes)
-    if sentences := differences(check.expected, draft, source):
-        second_reason = NotExpressible.of_differences(sentences).reason
+    if mismatches := differences(check.expected, draft, source):
+        second_reason = NotExpressible.of_differences(mismatches).reason
         raise NotExpressible(f"{reason}, and with a kustomize patch {second_reason}")
 
     notes = kustomize.kustomize_notes(original.draft, changes, reason)

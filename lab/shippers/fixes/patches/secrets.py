@@ -26,11 +26,12 @@ def secrets_to_keep_out(source: ShipperInput, draft: Draft, config: ShipperConfi
     configs_in_secrets = _config_texts_in_secrets(config)
 
     credentials = config_credentials(config)
-    if configs_in_secrets or _is_piped(source):
+    if configs_in_secrets or _is_piped(source):  # Any credential may have come that way.
         secrets |= credentials
     else:
+        # A credential from `--set` is in no file, even if its option has an innocent name.
         for entry in source.set_values:
-            unescaped = entry.replace("\\", "")
+            unescaped = entry.replace("\\", "")  # For Helm, a comma is written `\,`.
             secrets |= {credential for credential in credentials if credential in unescaped}
 
     # A config as a whole may be copied even from a Secret, as long as it has no credential.
@@ -42,12 +43,13 @@ def _is_piped(source: ShipperInput) -> bool:
 
 
 def _config_texts_in_secrets(config: ShipperConfig) -> set[str]:
-    keys = config.container.keys_by_path()
-    paths = {path for path, key in keys.items() if key.kind == "Secret"}
+    origin_by_path = config.container.keys_by_path()
+    paths = {path for path, origin in origin_by_path.items() if origin.kind == "Secret"}
     return {file.text.strip() for file in config.files if file.path in paths}
 
 
 def _credentials_in_set_options(source: ShipperInput) -> set[str]:
+    """Return the values of the options whose names suggest a credential, as in `password=x`."""
     settings = []
     for entry in source.set_values:
         # A comma may separate two settings, or be a part of one value.

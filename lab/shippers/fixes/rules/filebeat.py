@@ -1,8 +1,13 @@
-"""Finds the fixes for Filebeat: a queue on disk, a frequent scan, and joined long lines."""
+"""Finds the fixes for Filebeat: a queue on disk, a frequent scan, and joined long lines.
+
+`scope` holds the config and the costs that the user accepts, such as "resend" for duplicate lines.
+Only the inputs that read the logs of the lab's test pods are edited. A `Setting` is never changed:
+its `set` and `remove` return lists of edits.
+"""
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
 from lab.logs.formats.filebeat import (
@@ -24,12 +29,14 @@ from lab.shippers.fixes.rules.storage import (
     choose_storage,
     storage_as_root,
 )
-from lab.shippers.fixes.versions import FILESTREAM_PARSERS, newest
+from lab.shippers.fixes.versions import FILESTREAM_PARSERS_VERSION, newest
 
-FINGERPRINTS = "9.0.0"
+FINGERPRINT_VERSION = "9.0.0"
 """Since this version, Filebeat by default identifies a file by its first bytes."""
-_DEFAULT_SCAN_S = 10
 _DEFAULT_FINGERPRINT_BYTES = 1024
+_NEW_FINGERPRINT_BYTES = 64
+_DEFAULT_SCAN_S = 10
+_NEW_SCAN_MS = 500
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
@@ -46,7 +53,11 @@ def find_fixes(scope: EditScope) -> Iterator[Fix]:
     fixes += _frequent_scan(scope, inputs)
     fixes += _join_long_lines(inputs)
     for fix in fixes:
-        yield _make_applicable(fix, inputs)
+        adapted = _with_overrides_as_options(fix)
+        if not adapted.is_manual:
+            for source in _edited_built_in_inputs(fix, inputs):
+                adapted = _with_input_written_out(adapted, source)
+        yield adapted
 
 
 def enabled_outputs(root: Setting, *kinds: str) -> list[Setting]:
@@ -76,37 +87,32 @@ def _paths_of(source: Setting) -> list[LogPath]:
     folders = [re.fullmatch(r"\^(/[\w/-]+/)", expression) for expression in expressions]
     if folders and all(folders):
         return log_paths(f"{folder[1]}**" for folder in folders if folder)
-    return log_paths(re.sub(r"\$\{[^}]*\}", "*", path) for path in source["paths"].texts("logs"))
+    paths = source["paths"].texts(role="logs")
+    return log_paths(re.sub(r"\$\{[^}]*\}", "*", path) for path in paths)
 
 
 def _disk_queue(scope: EditScope, inputs: list[Setting], storage: Storage) -> Iterator[Fix]:
+    """Yield the fix that gives Filebeat a large enough queue on disk, in a durable folder."""
     root = scope.config.root
     queue = _queue(scope)
     size = queue["disk"]["max_size"]
-    size_edits = scope.set_limit(size, "1GB", unless=size.number(0) >= DISK_BUFFER_BYTES_MIN)
-    edits: list[Edit] = [*size_edits, *queue["mem"].remove()]
-    notes = ["Every line is written to disk once more. With a full queue, Filebeat stops reading."]
+    size_edits = []
+    if size.number(0) < DISK_BUFFER_BYTES_MIN:
+        size_edits = scope.limit_edits(size, f"{DISK_BUFFER_BYTES // 10**9}GB")
 
-    for output in enabled_outputs(root, "kafka", "elasticsearch"):
-        preset = output["preset"].text()
-        if preset not in ("", "custom"):
-            edits += output["preset"].set("custom")
-            notes.append(
-                f"The preset `{preset}` would replace the queue, "
-                "so the output goes back to its own settings."
-            )
-
-    move_edits = _move_queue(scope, queue, storage)
-    edits += move_edits
+    presets = _presets_in_use(root)
+    preset_edits = [edit for preset in presets for edit in preset.set("custom")]
+    move_edits = _move_queue_edits(scope, queue, storage)
+    edits = [*size_edits, *queue["mem"].remove(), *preset_edits, *move_edits]
     if not edits:
         return
 
-    # The lab has one broker, and so no replica to lose. No scenario can prove this setting.
-    untested = tuple(
-        "output kafka: required_acks -1"
-        for output in enabled_outputs(root, "kafka")
-        if output["required_acks"].text() != "-1"
-    )
+    notes = ["Every line is written to disk once more. With a full queue, Filebeat stops reading."]
+    notes += [
+        f"The preset `{preset.text()}` would replace the queue, "
+        "so the output goes back to its own settings."
+        for preset in presets
+    ]
     fix = Fix(
         "disk-queue",
         OUTAGES,
@@ -115,33 +121,48 @@ def _disk_queue(scope: EditScope, inputs: list[Setting], storage: Storage) -> It
         edits=(*edits, *_keep_files_open(inputs)),
         note=" ".join(notes),
         buffer_bytes=DISK_BUFFER_BYTES if size_edits else int(size.number(0)),
-        untested=untested,
+        untested=_missing_acks(root),
     )
     yield storage.add_to(fix) if move_edits else fix
 
 
-def _move_queue(scope: EditScope, queue: Setting, storage: Storage) -> list[Edit]:
+def _presets_in_use(root: Setting) -> list[Setting]:
+    presets = [output["preset"] for output in enabled_outputs(root, "kafka", "elasticsearch")]
+    return [preset for preset in presets if preset.text() not in ("", "custom")]
+
+
+def _missing_acks(root: Setting) -> tuple[str, ...]:
+    """Advise waiting for all replicas. The lab has one broker, so it cannot test that setting."""
+    return tuple(
+        "output kafka: required_acks -1"
+        for output in enabled_outputs(root, "kafka")
+        if output["required_acks"].text() != "-1"
+    )
+
+
+def _move_queue_edits(scope: EditScope, queue: Setting, storage: Storage) -> Sequence[Edit]:
     """Return the edit that moves the queue into the storage, unless its folder is as durable."""
     root = scope.config.root
     path = queue["disk"]["path"]
     if path.text().startswith("/"):
         is_durable = storage.is_durable_enough(path.state_path())
-        return [*path.set(f"{storage.folder}/diskqueue", unless=is_durable)]
+        return path.set(f"{storage.folder}/diskqueue", unless=is_durable)
 
     # Without an absolute path, the queue is in the data folder, so that folder must move.
-    data_folder = scope.config.settings.state_folders[0]
+    data_folder, *_ = scope.config.settings.state_folders
     if storage.is_durable_enough(data_folder):
         return []
-    if root.syntax.reader.argument_values(*DATA_OPTIONS):
+    has_data_option = bool(root.syntax.reader.argument_values(*DATA_OPTIONS))
+    if has_data_option:
         return [AddArgument(f"--path.data={storage.folder}")]  # Filebeat obeys the last one.
-    return [*root["path"]["data"].set(storage.folder)]
+    return root["path"]["data"].set(storage.folder)
 
 
 def _state_as_root(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
-    """Yield the queue that Filebeat could have as root, in place of one in an emptyDir."""
+    """Yield a queue on the node in place of one in an emptyDir, if running as root allows that."""
     cause = "The queue ends with the pod, so an update loses the waiting lines whose file is gone."
     for fix in _disk_queue(scope, inputs, storage_as_root(scope)):
-        if fix.choices:  # Only the choice "root" can be here, so the queue is on the node.
+        if "root" in fix.choices:
             yield replace(fix, name="state-on-node", scenarios=UPDATES_IN_OUTAGE, cause=cause)
 
 
@@ -155,13 +176,17 @@ def _keep_files_open(inputs: list[Setting]) -> list[ConfigEdit]:
     return edits
 
 
-def _frequent_scan(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
-    """Yield the fixes for short-lived files, merged into one if the user allows both."""
-    fixes = [*_shorter_scan_interval(inputs), *_shorter_fingerprint(scope, inputs)]
-    if len(fixes) == 2 and "resend" in scope.allowed:
-        yield replace(merge_fixes(fixes), version_min=newest(fix.version_min for fix in fixes))
-    else:
-        yield from fixes
+def _frequent_scan(scope: EditScope, inputs: list[Setting]) -> list[Fix]:
+    """Return the two fixes for short-lived files: find such a file in time, and read a small one.
+
+    A file may need both, so they become one fix if the user accepts the second one's duplicates.
+    """
+    scan_fixes = list(_shorter_scan_interval(inputs))
+    fingerprint_fixes = list(_shorter_fingerprint(scope, inputs))
+    fixes = scan_fixes + fingerprint_fixes
+    if scan_fixes and fingerprint_fixes and "resend" in scope.allowed:
+        return [replace(merge_fixes(fixes), version_min=newest(fix.version_min for fix in fixes))]
+    return fixes
 
 
 def _shorter_scan_interval(inputs: list[Setting]) -> Iterator[Fix]:
@@ -171,7 +196,8 @@ def _shorter_scan_interval(inputs: list[Setting]) -> Iterator[Fix]:
             interval = source["prospector"]["scanner"]["check_interval"]
         else:
             interval = source["scan_frequency"]
-        edits += interval.set("500ms", unless=interval.seconds(_DEFAULT_SCAN_S) <= 0.5)
+        if interval.seconds(_DEFAULT_SCAN_S) > _NEW_SCAN_MS / 1000:
+            edits += interval.set(f"{_NEW_SCAN_MS}ms")
 
     if edits:
         yield Fix(
@@ -180,18 +206,19 @@ def _shorter_scan_interval(inputs: list[Setting]) -> Iterator[Fix]:
             cause="Filebeat looks for new files only every few seconds, "
             "and a log that is deleted sooner is gone before that.",
             edits=(*edits, *_keep_files_open(inputs)),
-            note="A log that exists for less than 0.5 s can be missed.",
+            note=f"A log that exists for less than {_NEW_SCAN_MS / 1000} s can be missed.",
         )
 
 
 def _shorter_fingerprint(scope: EditScope, inputs: list[Setting]) -> Iterator[Fix]:
-    is_on_by_default = scope.has_version(FINGERPRINTS)
+    is_on_by_default = scope.has_version(FINGERPRINT_VERSION)
     edits = []
     for source in inputs:
         fingerprint = source["prospector"]["scanner"]["fingerprint"]
         if _type(source) == "filestream" and fingerprint["enabled"].flag(default=is_on_by_default):
             length = fingerprint["length"]
-            edits += length.set(64, unless=length.number(_DEFAULT_FINGERPRINT_BYTES) <= 64)
+            if length.number(_DEFAULT_FINGERPRINT_BYTES) > _NEW_FINGERPRINT_BYTES:
+                edits += length.set(_NEW_FINGERPRINT_BYTES)
 
     if edits:
         yield Fix(
@@ -201,7 +228,7 @@ def _shorter_fingerprint(scope: EditScope, inputs: list[Setting]) -> Iterator[Fi
             edits=tuple(edits),
             note="A new fingerprint length makes Filebeat send the existing files once more.",
             choices=("resend",),
-            version_min=FINGERPRINTS if is_on_by_default else None,
+            version_min=FINGERPRINT_VERSION if is_on_by_default else None,
         )
 
 
@@ -228,7 +255,7 @@ def _join_long_lines(inputs: list[Setting]) -> Iterator[Fix]:
             "Use a `filestream` input with `container` as its first parser, "
             "and adapt your other parsers to it."
         )
-        yield replace(fix, note=note, version_min=FILESTREAM_PARSERS, is_manual=True)
+        yield replace(fix, note=note, version_min=FILESTREAM_PARSERS_VERSION, is_manual=True)
 
 
 def _has_container_parser(source: Setting) -> bool:
@@ -237,42 +264,40 @@ def _has_container_parser(source: Setting) -> bool:
     return any("container" in parser.children for parser in source["parsers"])
 
 
-def _make_applicable(fix: Fix, inputs: list[Setting]) -> Fix:
-    """Adapt a fix's edits of settings that are in no config file.
-
-    A setting from an option such as `-E queue.disk.max_size=1MB` has `OVERRIDE` as its file, and is
-    changed by a further option. The built-in input of autodiscover's hints must be written out.
-    """
-    config_edits = only_config_edits(fix.edits)
-
-    # A later option can override an earlier one, but cannot take it back.
-    for edit in config_edits:
-        if edit.file == OVERRIDE and edit.action != "set":
+def _with_overrides_as_options(fix: Fix) -> Fix:
+    """Change each setting that comes from an option `-E key=value` by adding a later option."""
+    edits: list[Edit] = []
+    for edit in fix.edits:
+        if not isinstance(edit, ConfigEdit) or edit.file != OVERRIDE:
+            edits.append(edit)
+        elif edit.action == "set":
+            key = ".".join(map(str, edit.path))
+            value = edit.value if isinstance(edit.value, str) else json.dumps(edit.value)
+            edits.append(AddArgument(f"-E={key}={value}"))
+        else:  # A later option can override an earlier one, but cannot take it back.
             note = f"Remove the option `-E {edit.path[0]}`, and run the command again."
             return Fix(fix.name, fix.scenarios, fix.cause, note=note, is_manual=True)
-    fix = replace(fix, edits=tuple(map(_as_option_if_overridden, fix.edits)))
+    return replace(fix, edits=tuple(edits))
 
+
+def _edited_built_in_inputs(fix: Fix, inputs: list[Setting]) -> Iterator[Setting]:
+    """Yield the edited inputs that no file has, because autodiscover's hints start them."""
+    edited_paths = [edit.path for edit in only_config_edits(fix.edits)]
     for source in inputs:
-        is_edited = any(edit.path[: len(source.path)] == source.path for edit in config_edits)
+        is_edited = any(path[: len(source.path)] == source.path for path in edited_paths)
         if is_edited and not source.is_written:
-            fix = _with_default_hints_input(fix, source)
-    return fix
+            yield source
 
 
-def _as_option_if_overridden(edit: Edit) -> Edit:
-    if not isinstance(edit, ConfigEdit) or edit.file != OVERRIDE:
-        return edit
-    key = ".".join(map(str, edit.path))
-    value = edit.value if isinstance(edit.value, str) else json.dumps(edit.value)
-    return AddArgument(f"{OVERRIDE}={key}={value}")
-
-
-def _with_default_hints_input(fix: Fix, source: Setting) -> Fix:
+def _with_input_written_out(fix: Fix, source: Setting) -> Fix:
     defaults = [
         ConfigEdit(source.file, "set", (*source.path, key), value)
         for key, value in DEFAULT_HINTS_INPUT.items()
     ]
     note = "A `hints.default_config` replaces the built-in one, so the patch repeats that."
     return replace(
-        fix, edits=(*defaults, *fix.edits), note=f"{fix.note} {note}", version_min=FINGERPRINTS
+        fix,
+        edits=(*defaults, *fix.edits),
+        note=f"{fix.note} {note}",
+        version_min=FINGERPRINT_VERSION,  # These are the defaults of Filebeat 9.
     )

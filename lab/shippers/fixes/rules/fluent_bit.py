@@ -2,6 +2,9 @@
 
 `find_fixes` lists all rules. This module has those for how files are read and how large a line may
 be. A *chunk* is a batch of lines, and librdkafka is the Kafka client inside Fluent Bit.
+
+The rules edit only `route.tested`, the sections that the logs of the lab's test pods pass. A
+`Setting` is never changed: its `set` and `remove` return lists of edits.
 """
 
 import re
@@ -17,7 +20,7 @@ from lab.shippers.fixes.rules.fluent_bit_route import find_route
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, UPDATES_WITH_DELETED_LOGS
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
-from lab.shippers.fixes.versions import MULTILINE_PARSER
+from lab.shippers.fixes.versions import MULTILINE_PARSER_VERSION
 
 KAFKA_MESSAGE_BYTES = 50_000_000
 """With this limit in librdkafka, it is the broker that refuses a large line."""
@@ -26,7 +29,7 @@ _DEFAULT_SCAN_S = 60
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
-    """Yield the fixes that this config lacks."""
+    """Yield the fixes that this config lacks, in the order in which they must be applied."""
     route = find_route(scope)
     storage = choose_storage(scope, buffers_bytes=route.disk_bytes_max())
 
@@ -43,7 +46,8 @@ def _frequent_scan(pipeline: Pipeline) -> Iterator[Fix]:
     intervals = [source["refresh_interval"] for source in pipeline.inputs]
     edits = []
     for interval in intervals:
-        edits += interval.set(1, unless=interval.seconds(_DEFAULT_SCAN_S) <= 1)
+        if interval.seconds(_DEFAULT_SCAN_S) > 1:
+            edits += interval.set(1)
     if not edits:
         return
 
@@ -59,7 +63,7 @@ def _frequent_scan(pipeline: Pipeline) -> Iterator[Fix]:
 
 
 def _join_long_lines(pipeline: Pipeline) -> Iterator[Fix]:
-    inputs = [tail for tail in pipeline.inputs if "cri" not in entries_of(tail["multiline.parser"])]
+    inputs = [source for source in pipeline.inputs if "cri" not in _multiline_parsers(source)]
     if not inputs:
         return
     fix = Fix(
@@ -74,31 +78,36 @@ def _join_long_lines(pipeline: Pipeline) -> Iterator[Fix]:
             "Your own parsing depends on today's fields. "
             "Add `multiline.parser docker, cri`, and adapt the later steps to the field `log`."
         )
-        yield replace(fix, note=note, version_min=MULTILINE_PARSER, is_manual=True)
+        yield replace(fix, note=note, version_min=MULTILINE_PARSER_VERSION, is_manual=True)
         return
 
     edits = []
     for source in inputs:
         edits += source["multiline.parser"].set("docker, cri")
         edits += source["parser"].remove()
-        edits += source["skip_long_lines"].set("on", unless=source["skip_long_lines"].flag())
+        # Without this, one line that exceeds the input's buffer ends the reading of its file.
+        if not source["skip_long_lines"].flag():
+            edits += source["skip_long_lines"].set("on")
     note = "The line is then in the field `log`, without the runtime's prefix. Check what reads it."
     yield replace(fix, edits=tuple(edits), note=note)
 
 
+def _multiline_parsers(source: Setting) -> set[str]:
+    return set(entries_of(source["multiline.parser"]))
+
+
 def _can_take_cri_parser(source: Setting, pipeline: Pipeline) -> bool:
     """Return whether the later steps still work if an input gets the multiline parser `cri`."""
-    other_parsers = set(entries_of(source["multiline.parser"])) - {"docker"}
-    joins_lines_otherwise = (
-        source["multiline"].flag() or source["docker_mode"].flag() or other_parsers
-    )
-    if joins_lines_otherwise or source["key"].text() not in ("", "log"):
+    uses_older_multiline_mode = source["multiline"].flag() or source["docker_mode"].flag()
+    has_own_multiline_parser = bool(_multiline_parsers(source) - {"docker"})
+    renames_log_field = source["key"].text() not in ("", "log")
+    if uses_older_multiline_mode or has_own_multiline_parser or renames_log_field:
         return False
 
     parser = source["parser"].text()
     if parser == "cri":
         return not _may_use_cri_fields(source, pipeline)
-    return parser in ("", "docker")
+    return parser in ("", "docker")  # With either, the line is already in the field `log`.
 
 
 def _may_use_cri_fields(source: Setting, pipeline: Pipeline) -> bool:
@@ -119,12 +128,12 @@ def _let_the_broker_refuse(pipeline: Pipeline) -> Iterator[Fix]:
     edits = []
     for output in pipeline.outputs_of("kafka"):
         limit = output["rdkafka.message.max.bytes"]
-        if limit.number(0) >= KAFKA_MESSAGE_BYTES:
+        old_bytes = int(limit.number(_LIBRDKAFKA_DEFAULT_BYTES))
+        if old_bytes >= KAFKA_MESSAGE_BYTES:
             continue
         edits += limit.set(KAFKA_MESSAGE_BYTES)
 
         # The old limit has also bounded the batches, and the topic may refuse larger ones.
-        old_bytes = int(limit.number(_LIBRDKAFKA_DEFAULT_BYTES))
         batch_size = output["rdkafka.batch.size"]
         if batch_size.number(_LIBRDKAFKA_DEFAULT_BYTES) > old_bytes:
             edits += batch_size.set(old_bytes)

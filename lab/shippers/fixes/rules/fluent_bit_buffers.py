@@ -3,6 +3,9 @@
 `endless_retries` keeps a *chunk*, which is a batch of lines, from being dropped. `disk_buffer`
 gives the waiting chunks room. librdkafka is the Kafka client inside Fluent Bit, and has its own
 queue and its own retries.
+
+`route.whole` is the config's pipeline, and `route.tested` the part of it that the logs of the lab's
+test pods pass. Only that part is edited. `route.scope` knows which limits the user has chosen.
 """
 
 import math
@@ -23,15 +26,15 @@ from lab.shippers.fixes.rules.fluent_bit_retries import (
     RETRIES_FIX,
     RetryPlan,
     id_edits,
+    pause_cap_edits,
     plan_retries,
     retries_of,
-    shorten_pauses,
     version_without_duplicates,
 )
 from lab.shippers.fixes.rules.fluent_bit_route import KAFKA_QUEUE_NOTE, FluentBitRoute
 from lab.shippers.fixes.rules.scenario_groups import FULL_BUFFER, OUTAGES, REJECTIONS, RESTARTS
 from lab.shippers.fixes.rules.scope import EditScope
-from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES_MIN, Storage
+from lab.shippers.fixes.rules.storage import Storage
 
 _DEFAULT_KAFKA_TIMEOUT_MS = "300000"
 _DEFAULT_QUEUE_FULL_RETRIES = "10"
@@ -53,22 +56,17 @@ def endless_retries(route: FluentBitRoute) -> Iterator[Fix]:
     """Yield the fix that retries chunks for longer, and limits the buffers in which they wait."""
     tested = route.tested
     plan = plan_retries(route)
-    retried_outputs = list(plan.retries)
-
-    edits = []
-    for output, retries in plan.retries.items():
-        edits += output["retry_limit"].set("no_limits" if retries == math.inf else retries)
-    for output in tested.outputs_of("kafka"):
-        edits += _kafka_retry_edits(route.scope, output)
-    if not edits:
+    retry_edits = _retry_edits(route, plan)
+    if not retry_edits:
         return
 
+    # A retry may send lines again that the server has stored. With IDs, it keeps them only once.
+    retried_outputs = list(plan.retries)
+    generate_id_edits = id_edits(route.scope, retried_outputs)
     is_on_disk = any(buffers_on_disk(source, tested.service) for source in tested.inputs)
-    new_ids = id_edits(route.scope, retried_outputs)
-    edits += new_ids + route.memory_limit_edits()
-    if is_on_disk:
-        edits += route.disk_limit_edits()
-    edits += plan.pause_edits
+    disk_edits = route.disk_limit_edits() if is_on_disk else []
+    limit_edits = route.memory_limit_edits() + disk_edits
+    edits = retry_edits + generate_id_edits + limit_edits + plan.pause_edits
 
     if route.has_kafka:
         cause = (
@@ -79,7 +77,7 @@ def endless_retries(route: FluentBitRoute) -> Iterator[Fix]:
         cause = "Fluent Bit drops a chunk after its last retry, which by default is the first."
     has_only_kafka = tested.outputs == tested.outputs_of("kafka")
 
-    notes = _retry_notes(route, plan, adds_ids=bool(new_ids), is_on_disk=is_on_disk)
+    notes = _retry_notes(route, plan, adds_ids=bool(generate_id_edits), is_on_disk=is_on_disk)
     yield Fix(
         RETRIES_FIX,
         OUTAGES if has_only_kafka else OUTAGES + REJECTIONS,
@@ -93,21 +91,34 @@ def endless_retries(route: FluentBitRoute) -> Iterator[Fix]:
     )
 
 
+def _retry_edits(route: FluentBitRoute, plan: RetryPlan) -> list[ConfigEdit]:
+    edits = []
+    for output, retries in plan.retries.items():
+        edits += output["retry_limit"].set("no_limits" if retries == math.inf else retries)
+    for output in route.tested.outputs_of("kafka"):
+        edits += _kafka_retry_edits(route.scope, output)
+    return edits
+
+
 def _kafka_retry_edits(scope: EditScope, output: Setting) -> list[ConfigEdit]:
-    """Return the edits after which librdkafka keeps a line until it is delivered."""
+    """Return the edits after which librdkafka keeps a line until it is delivered.
+
+    For both settings, 0 means no limit. A limit that the user chose stays, unless it only repeats
+    the default.
+    """
     timeout = output["rdkafka.delivery.timeout.ms"]
     if not timeout.exists:  # The two names are aliases.
         timeout = output["rdkafka.message.timeout.ms"]
     is_default = timeout.text() == _DEFAULT_KAFKA_TIMEOUT_MS
     if timeout.text() == "0" or scope.must_keep(timeout, is_default=is_default):
         return []
-    edits = timeout.set(0)  # Zero means that there is no limit.
+    edits = timeout.set(0)
 
     # After its last try to get a line into the full queue, Fluent Bit resends the whole chunk.
     tries = output["queue_full_retries"]
     count = tries.text().lower()
     if count not in ("0", "false"):
-        edits += scope.set_limit(tries, 0, is_default=count == _DEFAULT_QUEUE_FULL_RETRIES)
+        edits += scope.limit_edits(tries, 0, is_default=count == _DEFAULT_QUEUE_FULL_RETRIES)
     return edits
 
 
@@ -155,18 +166,16 @@ def disk_buffer(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
     tested = route.tested
     folder = tested.service["storage.path"]
     needs_storage = not storage.is_durable_enough(folder.state_path())
-    edits = folder.set(f"{storage.folder}/buffer", unless=not needs_storage)
-    edits += _filesystem_edits(tested)
-
+    to_disk_edits = folder.set(f"{storage.folder}/buffer") if needs_storage else []
+    to_disk_edits += _filesystem_edits(tested)
     queue_edits = route.kafka_queue_edits()
-    limit_edits = route.disk_limit_edits(bytes_min=DISK_BUFFER_BYTES_MIN)
-    raises_small_limit = limit_edits != route.disk_limit_edits()
-    if edits:
+
+    if to_disk_edits:
         cause = (
             "Lines wait in memory, so a restart loses them, "
             "and a full buffer stops the reading until the kubelet has removed the file."
         )
-    elif queue_edits or raises_small_limit:
+    elif queue_edits or route.has_small_disk_limit():
         cause = (
             "Too few of the waiting lines are kept on disk, "
             "because librdkafka holds them in memory or the buffer is small."
@@ -174,10 +183,8 @@ def disk_buffer(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
     else:
         return
 
-    edits += queue_edits + limit_edits + route.memory_limit_edits()
-    for source in tested.inputs:
-        if source["rotate_wait"].seconds(_DEFAULT_ROTATE_WAIT_S) < _ROTATE_WAIT_S:
-            edits += source["rotate_wait"].set(_ROTATE_WAIT_S)
+    limit_edits = route.disk_limit_edits(raises_small_limits=True) + route.memory_limit_edits()
+    edits = to_disk_edits + queue_edits + limit_edits + _rotate_wait_edits(tested)
 
     notes = [
         "At the buffer's limit, Fluent Bit drops the oldest lines. Each output has its own limit.",
@@ -200,12 +207,25 @@ def disk_buffer(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
     yield storage.add_to(fix) if needs_storage else fix
 
 
+def _rotate_wait_edits(pipeline: Pipeline) -> list[ConfigEdit]:
+    """Return the edits that give each input more time to finish a file that has been rotated."""
+    edits = []
+    for source in pipeline.inputs:
+        if source["rotate_wait"].seconds(_DEFAULT_ROTATE_WAIT_S) < _ROTATE_WAIT_S:
+            edits += source["rotate_wait"].set(_ROTATE_WAIT_S)
+    return edits
+
+
 def _with_short_pauses(fix: Fix, route: FluentBitRoute) -> Fix:
-    """Cap the pauses of endless retries. By default, one can last 33 minutes beyond the outage."""
+    """Cap the pauses of endless retries. By default, one can last 33 minutes beyond the outage.
+
+    More retries can cause more duplicates, so the fix also gets the IDs, or the version, that
+    prevent them.
+    """
     outputs = route.tested.outputs
     if any(retries_of(output) < math.inf for output in outputs):
         return fix
-    pause_edits = shorten_pauses(route.scope, route.whole, outputs)
+    pause_edits = pause_cap_edits(route.scope, route.whole, outputs)
     if not pause_edits:
         return fix
 
@@ -221,7 +241,6 @@ def _with_short_pauses(fix: Fix, route: FluentBitRoute) -> Fix:
 
 
 def _filesystem_edits(pipeline: Pipeline) -> list[ConfigEdit]:
-    """Return the edits that move each buffer of a pipeline from memory to disk."""
     edits = []
     for source in pipeline.inputs:
         if not buffers_on_disk(source, pipeline.service):

@@ -23,6 +23,8 @@ from lab.shippers.fixes.rules.fluent_bit_route import FluentBitRoute
 BUSY_CONTAINERS = 40
 """The promised length of an outage is for a node on which this many containers write during each
 flush interval."""
+_TASKS_BEFORE_VERSION_4 = 2_048
+_TASKS_SINCE_VERSION_4 = 16_384
 
 
 def outage_limits(route: FluentBitRoute) -> tuple[OutageLimit, ...]:
@@ -38,15 +40,15 @@ def _retry_limits(route: FluentBitRoute) -> Iterator[OutageLimit]:
     plan = plan_retries(route)
     for output in route.tested.outputs:
         plugin = plugin_of(output)
-        if plugin == "kafka":
+        if plugin == "kafka":  # Its client library does the retries.
             continue
         reason = f"the output `{plugin}` can reach its `retry_limit`, and drops the chunk"
-        is_fixed = output in plan.retries
+        gets_more_retries = output in plan.retries
 
         if retries_of(output) < math.inf:
             today_s = schedule_of(route.whole.service).duration_s(retries_of(output))
-            yield OutageLimit(today_s, reason, lifted_by=RETRIES_FIX if is_fixed else None)
-        if is_fixed and plan.retries[output] < math.inf:
+            yield OutageLimit(today_s, reason, RETRIES_FIX if gets_more_retries else None)
+        if gets_more_retries and plan.retries[output] < math.inf:
             yield OutageLimit(plan.schedule.duration_s(plan.retries[output]), reason)
 
 
@@ -58,19 +60,24 @@ def _task_limit(route: FluentBitRoute) -> OutageLimit:
     """
     config = route.scope.config
     version = image_version(config.program, config.image)
-    tasks = 16_384 if version >= (4, 0, 0) else 2_048
+    is_version_known = bool(version)
+    is_new = is_version_known and version >= (4, 0, 0)
+    tasks = _TASKS_SINCE_VERSION_4 if is_new else _TASKS_BEFORE_VERSION_4
     flush_s = route.whole.service["flush"].seconds(1)
     tags = sum(map(_count_tags, route.tested.inputs)) or 1
 
-    reason = f"Fluent Bit retries its maximum of {tasks:,} chunks"
-    if not version:
-        reason += " (16,384 since version 4.0)"
-    if tags >= BUSY_CONTAINERS:
-        reason += f" on a node with {BUSY_CONTAINERS} busy containers"
-    reason += (
-        ", and all its outputs wait; with a limit of 1,024 open files, it can drop chunks sooner"
-    )
+    reason = _task_limit_reason(tasks, tags, is_version_known=is_version_known)
     return OutageLimit(tasks * flush_s / tags, reason)
+
+
+def _task_limit_reason(tasks: int, tags: int, *, is_version_known: bool) -> str:
+    newer_limit = "" if is_version_known else f" ({_TASKS_SINCE_VERSION_4:,} since version 4.0)"
+    load = f" on a node with {BUSY_CONTAINERS} busy containers" if tags >= BUSY_CONTAINERS else ""
+    # Each retry that is due takes an open file, and containerd 2 allows 1,024 by default.
+    return (
+        f"Fluent Bit retries its maximum of {tasks:,} chunks{newer_limit}{load}, and all its "
+        "outputs wait; with a limit of 1,024 open files, it can drop chunks sooner"
+    )
 
 
 def _count_tags(source: Setting) -> int:

@@ -19,9 +19,6 @@ from lab.logs.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
-_LITERAL_START = re.compile(r"\^?((?:(?:[\w-]|\\\.)(?![*?{]))*)")
-"""This captures the characters of a regular expression up to its first special one."""
-
 
 @dataclass(frozen=True, slots=True, repr=False)
 class Pipeline:
@@ -67,11 +64,11 @@ def entries_of(setting: Setting) -> list[str]:
 
 
 def tested_pipeline(scope: EditScope, whole: Pipeline) -> Pipeline:
-    """Return the inputs that get the test's lines, and the sections that those can reach."""
+    """Return the inputs that read the logs of the lab's test pods, and the sections after them."""
     tails = [source for source in whole.inputs if plugin_of(source) == "tail"]
     inputs = scope.tested_inputs(tails, _paths_of)
-    files = writer_files(scope.namespace) if scope.namespace else []
-    return downstream_of(inputs, whole, files)
+    test_log_files = writer_files(scope.namespace) if scope.namespace else []
+    return downstream_of(inputs, whole, test_log_files)
 
 
 def _paths_of(source: Setting) -> list[LogPath]:
@@ -83,35 +80,40 @@ def downstream_of(inputs: list[Setting], whole: Pipeline, files: Sequence[str] =
 
     If an input reads some of the log `files`, only the lines of those files are followed.
     """
-    tags = set()
-    for source in inputs:
-        tags.update(_tags_of(source, files))
-
-    # A rewritten tag may match another of these filters, so there is one round per filter.
-    rewriters = [step for step in whole.filters if plugin_of(step) == "rewrite_tag"]
-    for _ in rewriters:
-        reached = [step for step in rewriters if _can_match(step, tags)]
-        for step in reached:
-            tags.update(_rewritten_tags(step))
-
+    input_tags = {tag for source in inputs for tag in _tags_of(source, files)}
+    tags = _with_rewritten_tags(input_tags, whole.filters)
     filters = [step for step in whole.filters if _can_match(step, tags)]
     outputs = [output for output in whole.outputs if _can_match(output, tags)]
     return Pipeline(whole.service, inputs, filters, outputs)
 
 
+def _with_rewritten_tags(tags: set[str], filters: list[Setting]) -> set[str]:
+    """Add the tags that `rewrite_tag` filters make of these, and of each other's new tags."""
+    rewriters = [step for step in filters if plugin_of(step) == "rewrite_tag"]
+    reached = [step for step in rewriters if _can_match(step, tags)]
+    new_tags = {tag for step in reached for tag in _rewritten_tags(step)} - tags
+    return _with_rewritten_tags(tags | new_tags, filters) if new_tags else tags
+
+
 def _tags_of(source: Setting, files: Sequence[str]) -> list[str]:
     """Return an input's tags, with a star for each part that is known only at run time."""
-    tag = source["tag"].text()
-    if not tag:
+    written_tag = source["tag"].text()
+    if not written_tag:
         return [f"{plugin_of(source)}.*"]
 
-    tags = [tag]
-    if plugin_of(source) == "tail":
-        # This plugin replaces the tag's star by the file's path, with dots for slashes.
-        patterns = entries_of(source["path"])
-        read_files = [file for file in files if _matches_any(patterns, file)]
-        tags = [tag.replace("*", _path_in_tag(path)) for path in read_files or patterns]
-    return [re.sub(r"<\w+>", "*", tag) for tag in tags]
+    is_tail = plugin_of(source) == "tail"
+    tags = _tail_tags(source, written_tag, files) if is_tail else [written_tag]
+    return [re.sub(r"<\w+>", "*", tag) for tag in tags]  # `<pod>` is filled in from a file's name.
+
+
+def _tail_tags(source: Setting, tag: str, files: Sequence[str]) -> list[str]:
+    """Put each path into a tag: `kube.*` and /var/log/a.log give `kube.var.log.a.log`.
+
+    The paths are those of the `files` that the input reads. If it reads none, its patterns serve.
+    """
+    patterns = entries_of(source["path"])
+    read_files = [file for file in files if _matches_any(patterns, file)]
+    return [tag.replace("*", _path_in_tag(path)) for path in read_files or patterns]
 
 
 def _matches_any(patterns: list[str], file: str) -> bool:
@@ -148,7 +150,9 @@ def _can_match(section: Setting, tags: set[str]) -> bool:
 
 def _literal_start(expression: str) -> str:
     r"""Return the text with which every match starts, such as "kube." for `^kube\..*`."""
-    start = _LITERAL_START.match(expression)
-    if not start or "|" in expression:
+    if "|" in expression:  # The alternatives may start differently.
         return ""
-    return start[1].replace("\\", "")
+    literal = r"(?:[\w-]|\\\.)"  # This is a letter, a digit, a dash or an escaped dot.
+    not_optional = r"(?![*?{])"
+    start = re.match(rf"\^?((?:{literal}{not_optional})*)", expression)
+    return start[1].replace("\\", "") if start else ""

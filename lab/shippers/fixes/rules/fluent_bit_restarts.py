@@ -3,11 +3,14 @@
 "keep-offsets" stores how far each file has been read. Offsets do not cover the lines in the queue
 of librdkafka, the Kafka client, and in an emptyDir they end with the pod. In those cases,
 "resend-after-restart" is preferred, which sends whole files again if the user allows that.
+
+Only the inputs that read the logs of the lab's test pods, `route.tested.inputs`, are edited. Both
+fixes also limit the queue of librdkafka, whose lines a restart loses.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
-from lab.logs.formats.tree import ConfigEdit
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.fluent_bit_route import KAFKA_QUEUE_NOTE, FluentBitRoute
 from lab.shippers.fixes.rules.scenario_groups import RESTARTS
@@ -20,50 +23,66 @@ _INODE_NOTE = (
 
 
 def restart_fixes(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
-    """Yield the fixes that this config lacks for a restart. New offsets go into `storage`."""
+    """Yield the fixes that this config lacks. If resending is not allowed, both are offered."""
     offsets_are_enough = storage.is_on_node and not route.has_kafka
-    if not offsets_are_enough and (edits := _resend_edits(route)):
-        yield Fix(
-            "resend-after-restart",
-            RESTARTS,
-            cause="A new process does not read the lines again that the old one had not read, "
-            "or had not yet delivered.",
-            edits=(*edits, *route.kafka_queue_edits()),
-            note="Without `db`, each restart of a crash loop sends the current files again. "
-            "Lines whose file is gone are still lost.",
-            choices=("resend",),
-        )
+    if not offsets_are_enough and (resend_fix := _resend_fix(route)):
+        yield resend_fix
         if "resend" in route.scope.allowed:
             return
-
-    if not storage.is_on_node and (as_root := storage_as_root(route.scope)).is_on_node:
-        storage = as_root
-    yield from _keep_offsets(route, storage)
+    yield from _keep_offsets(route, _storage_for_offsets(route, storage))
 
 
-def _resend_edits(route: FluentBitRoute) -> list[ConfigEdit]:
-    container = route.scope.config.container
+def _resend_fix(route: FluentBitRoute) -> Fix | None:
     inputs = route.tested.inputs
-    if not route.has_kafka:
-        inputs = [tail for tail in inputs if not outlasts_pod(container, tail["db"].state_path())]
+    if route.has_kafka:  # With offsets, the lines that were in the queue would be skipped.
+        db_edits = [edit for source in inputs for edit in source["db"].remove()]
+        edits = _read_from_head_edits(inputs) + db_edits
+    else:
+        container = route.scope.config.container
+        edits = _read_from_head_edits(
+            source for source in inputs if not outlasts_pod(container, source["db"].state_path())
+        )
+    if not edits:
+        return None
 
+    return Fix(
+        "resend-after-restart",
+        RESTARTS,
+        cause="A new process does not read the lines again that the old one had not read, "
+        "or had not yet delivered.",
+        edits=(*edits, *route.kafka_queue_edits()),
+        note="Without `db`, each restart of a crash loop sends the current files again. "
+        "Lines whose file is gone are still lost.",
+        choices=("resend",),
+    )
+
+
+def _read_from_head_edits(inputs: Iterable[Setting]) -> list[ConfigEdit]:
     edits = []
     for source in inputs:
-        edits += source["read_from_head"].set(True, unless=source["read_from_head"].flag())
-    if route.has_kafka:  # With offsets, the lines that were in the queue would be skipped.
-        for source in inputs:
-            edits += source["db"].remove()
+        if not source["read_from_head"].flag():
+            edits += source["read_from_head"].set(True)
     return edits
 
 
+def _storage_for_offsets(route: FluentBitRoute, storage: Storage) -> Storage:
+    """Prefer a folder of the node to an emptyDir, even if the user must allow root for it."""
+    if storage.is_on_node:
+        return storage
+    as_root = storage_as_root(route.scope)
+    return as_root if as_root.is_on_node else storage
+
+
 def _keep_offsets(route: FluentBitRoute, storage: Storage) -> Iterator[Fix]:
+    """Yield the fix that gives each input a `db` for its offsets in `storage`."""
     taken_stems = [path.removesuffix(".db") for path in route.scope.config.settings.state_files]
     edits = []
     needs_storage = False
     for source in route.tested.inputs:
-        if source["read_from_head"].flag():
+        if source["read_from_head"].flag():  # This input skips no line, with or without offsets.
             continue
-        if storage.is_on_node:  # With an emptyDir, each new pod would send all files again.
+        # Reading from the head is cheap only if the offsets outlast the pod.
+        if storage.is_on_node:
             edits += source["read_from_head"].set(True)
         if not storage.is_durable_enough(source["db"].state_path()):
             stem = unused_name(f"{storage.folder}/tail", taken_stems)

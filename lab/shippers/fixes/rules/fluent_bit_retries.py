@@ -2,6 +2,7 @@
 
 A *chunk* is the batch of lines that Fluent Bit buffers, sends and retries as a whole. A *bulk
 output* sends it to Elasticsearch or OpenSearch, which may take some lines and reject others.
+A retry can then store lines twice, unless each line has an ID.
 """
 
 import math
@@ -13,7 +14,7 @@ from lab.shippers.fixes.rules.fluent_bit_route import FluentBitRoute
 from lab.shippers.fixes.rules.scope import EditScope
 
 PAUSE_S_MAX = 60
-"""Chosen: retries start within a minute of a server's return, and do not flood one that is down."""
+"""Retries start within a minute of a server's return, and do not flood one that is down."""
 BULK_RETRY_S = 600
 """A bulk output retries at least this long. The time is short, because a chunk that the server
 never takes is sent again at each retry."""
@@ -25,6 +26,8 @@ RETRIES_FIX = "endless-retries"
 
 _KNOWN_OUTPUTS = ("kafka", *BULK_OUTPUTS, "loki", "splunk", "http", "opentelemetry")
 _COUNTED_RETRIES_MAX = 10_000  # A config may allow any number, and `duration_s` loops over them.
+_BULK_RETRIES_MAX = 600  # This lasts for `BULK_RETRY_S` even with pauses of one second.
+_DEFAULT_RETRIES = 1
 _DOUBLINGS_MAX = 32  # With any number of retries, the power of 2 must not overflow.
 _DEFAULT_BASE_S = 5
 _DEFAULT_CAP_S = 2000
@@ -59,10 +62,10 @@ class Schedule:
         """Return how often an output should retry: for `BULK_RETRY_S`, or else without end."""
         if plugin_of(output) not in BULK_OUTPUTS:
             return math.inf
-        for retries in range(1, BULK_RETRY_S):
+        for retries in range(1, _BULK_RETRIES_MAX):
             if self.duration_s(retries) >= BULK_RETRY_S:
                 return retries
-        return BULK_RETRY_S
+        return _BULK_RETRIES_MAX
 
 
 @dataclass(frozen=True, slots=True, repr=False)
@@ -85,19 +88,23 @@ def plan_retries(route: FluentBitRoute) -> RetryPlan:
     schedule = schedule_of(route.whole.service)
     outputs = []
     for output in route.tested.outputs_of(*_KNOWN_OUTPUTS):
-        limit = output["retry_limit"]
-        if retries_of(output) >= schedule.retries_needed(output):
-            continue
-        if not route.scope.must_keep(limit, is_default=limit.text("tuning") == "1"):
+        has_too_few = retries_of(output) < schedule.retries_needed(output)
+        if has_too_few and _may_raise_retries(route.scope, output):
             outputs.append(output)
     if not outputs:
         return RetryPlan(schedule, retries={}, pause_edits=[])
 
-    pause_edits = shorten_pauses(route.scope, route.whole, outputs)
+    pause_edits = pause_cap_edits(route.scope, route.whole, outputs)
     if pause_edits:
         schedule = replace(schedule, cap_s=PAUSE_S_MAX)
     retries = {output: schedule.retries_needed(output) for output in outputs}
     return RetryPlan(schedule, retries, pause_edits)
+
+
+def _may_raise_retries(scope: EditScope, output: Setting) -> bool:
+    limit = output["retry_limit"]
+    repeats_default = limit.text(role="tuning") == str(_DEFAULT_RETRIES)
+    return not scope.must_keep(limit, is_default=repeats_default)
 
 
 def schedule_of(service: Setting) -> Schedule:
@@ -115,17 +122,19 @@ def retries_of(output: Setting) -> float:
         return math.inf
     if word == "no_retries":
         return 0
-    return limit.number(1)
+    return limit.number(_DEFAULT_RETRIES)
 
 
-def shorten_pauses(scope: EditScope, whole: Pipeline, edited: list[Setting]) -> list[ConfigEdit]:
+def pause_cap_edits(
+    scope: EditScope, pipeline: Pipeline, edited_outputs: list[Setting]
+) -> list[ConfigEdit]:
     """Return the edit that caps the pauses, unless it would harm an output that is not edited."""
-    schedule = schedule_of(whole.service)
+    schedule = schedule_of(pipeline.service)
     if schedule.cap_s <= PAUSE_S_MAX:
         return []
 
-    for output in whole.remote_outputs():
-        if output in edited:
+    for output in pipeline.remote_outputs():
+        if output in edited_outputs:
             continue
         retries = retries_of(output)
         would_give_up_sooner = retries < math.inf and schedule.pause_s_max(retries) > PAUSE_S_MAX
@@ -134,7 +143,7 @@ def shorten_pauses(scope: EditScope, whole: Pipeline, edited: list[Setting]) -> 
             return []
 
     is_default = schedule.cap_s == _DEFAULT_CAP_S
-    return scope.set_limit(whole.service["scheduler.cap"], PAUSE_S_MAX, is_default=is_default)
+    return scope.limit_edits(pipeline.service["scheduler.cap"], PAUSE_S_MAX, is_default=is_default)
 
 
 def _makes_duplicates(scope: EditScope, output: Setting) -> bool:
@@ -159,7 +168,7 @@ def id_edits(scope: EditScope, outputs: list[Setting]) -> list[ConfigEdit]:
 
 
 def version_without_duplicates(scope: EditScope, outputs: list[Setting]) -> str | None:
-    """Return the version on which these outputs rely to retry without IDs, if they do."""
+    """Return the version that a fix needs because an `es` output gets no IDs, or else None."""
     es_outputs = [output for output in outputs if plugin_of(output) == "es"]
     if not all(map(_has_ids, es_outputs)) and scope.has_version(ES_KEEPS_TAKEN_ITEMS):
         return ES_KEEPS_TAKEN_ITEMS

@@ -1,8 +1,8 @@
-"""Holds the part of a Fluent Bit config that the test's lines pass, and limits its buffers.
+"""Holds the part of a Fluent Bit config that the fixes may edit, and limits its buffers.
 
-Each fix must be valid without the others, so several fixes contain the same limits. The methods of
-`FluentBitRoute` return these edits, and change nothing. librdkafka is the Kafka client inside
-Fluent Bit, which has a queue of its own.
+The lab proves a fix by a test, in which some pods log numbered lines. Only the sections that these
+lines pass are edited. Each fix must be valid without the others, so several contain the same
+limits. librdkafka is the Kafka client inside Fluent Bit, which has a queue of its own.
 """
 
 from dataclasses import dataclass, replace
@@ -11,12 +11,12 @@ from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, read_pipeline, tested_pipeline
 from lab.shippers.fixes.rules.scope import EditScope
-from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES
+from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN
 
 KAFKA_QUEUE_LINES = 10_000
 """Fluent Bit sleeps for a second when the queue is full, so a smaller one would limit the rate."""
 MEMORY_BUFFER_MB = 32
-"""Chosen: this fits into the usual memory limits of a Fluent Bit pod."""
+"""This fits into the usual memory limits of a Fluent Bit pod."""
 KAFKA_QUEUE_NOTE = "A restart during an outage can still lose the lines in librdkafka's queue."
 
 _DEFAULT_KAFKA_QUEUE_LINES = 100_000
@@ -26,13 +26,13 @@ _NEW_DISK_LIMIT = "1G"  # This is `DISK_BUFFER_BYTES` in Fluent Bit's notation.
 
 @dataclass(frozen=True, slots=True, repr=False)
 class FluentBitRoute:
-    """Holds the sections that the test's lines pass.
+    """Holds a config's sections. The methods return edits, and change nothing.
 
     Args:
-        scope: what the rules may edit.
         whole: all sections of the config.
-        tested: the sections that get the lines, with only the outputs that the rules may edit.
-        remote_outputs: all outputs that get the lines and send them to a server.
+        tested: those that get the test's lines, without outputs for which it runs no server.
+        remote_outputs: the outputs that get the lines and send them to a server. With a Kafka
+            output and an S3 output, this has both, and `tested` has only the first.
     """
 
     scope: EditScope
@@ -46,7 +46,7 @@ class FluentBitRoute:
 
     @property
     def choices(self) -> tuple[Choice, ...]:
-        """Return what the user must allow, since a dead output's chunks take the others' room."""
+        """Return what the user must allow: a full buffer pauses the input for all its outputs."""
         return ("block-outputs",) if len(self.remote_outputs) > 1 else ()
 
     def disk_bytes_max(self) -> float:
@@ -60,9 +60,10 @@ class FluentBitRoute:
         for output in self.tested.outputs_of("kafka"):
             size = output["rdkafka.queue.buffering.max.messages"]
             lines = size.number(0)
-            if not 0 < lines <= KAFKA_QUEUE_LINES:
+            is_unset_or_unlimited = lines <= 0
+            if is_unset_or_unlimited or lines > KAFKA_QUEUE_LINES:
                 is_default = lines == _DEFAULT_KAFKA_QUEUE_LINES
-                edits += self.scope.set_limit(size, KAFKA_QUEUE_LINES, is_default=is_default)
+                edits += self.scope.limit_edits(size, KAFKA_QUEUE_LINES, is_default=is_default)
         return edits
 
     def memory_limit_edits(self) -> list[ConfigEdit]:
@@ -76,23 +77,35 @@ class FluentBitRoute:
             edits += source["mem_buf_limit"].add(f"{MEMORY_BUFFER_MB}M")
         return edits
 
-    def disk_limit_edits(self, *, bytes_min: int = 1) -> list[ConfigEdit]:
-        """Return the edits that set each output's disk limit if it is missing or too small."""
+    def disk_limit_edits(self, *, raises_small_limits: bool = False) -> list[ConfigEdit]:
+        """Return the edits that give each output a disk limit if it has none, or a small one."""
         edits = []
-        for output in self.tested.outputs:
-            limit = output[_DISK_LIMIT]
-            if limit.number(0) < bytes_min:
-                edits += self.scope.set_limit(limit, _NEW_DISK_LIMIT)
+        for limit in self._disk_limits():
+            is_unset = limit.number(0) < 1
+            if is_unset or (raises_small_limits and _is_small(limit)):
+                edits += self.scope.limit_edits(limit, _NEW_DISK_LIMIT)
         return edits
+
+    def has_small_disk_limit(self) -> bool:
+        """Return whether an output has a small limit on disk that a fix may raise."""
+        limits = self._disk_limits()
+        return any(_is_small(limit) and not self.scope.must_keep(limit) for limit in limits)
 
     def smallest_buffer_bytes(self, edits: list[ConfigEdit]) -> int:
         """Return the smallest limit on disk that an output has after these edits."""
-        sizes_bytes = []
-        for output in self.tested.outputs:
-            limit = output[_DISK_LIMIT]
-            is_edited = any(edit in edits for edit in limit.set(_NEW_DISK_LIMIT))
-            sizes_bytes.append(DISK_BUFFER_BYTES if is_edited else limit.number(0))
+        edited_places = {(edit.file, edit.path) for edit in edits}
+        sizes_bytes = [
+            DISK_BUFFER_BYTES if (limit.file, limit.path) in edited_places else limit.number(0)
+            for limit in self._disk_limits()
+        ]
         return int(min(sizes_bytes, default=0))
+
+    def _disk_limits(self) -> list[Setting]:
+        return [output[_DISK_LIMIT] for output in self.tested.outputs]
+
+
+def _is_small(disk_limit: Setting) -> bool:
+    return 1 <= disk_limit.number(0) < DISK_BUFFER_BYTES_MIN
 
 
 def find_route(scope: EditScope) -> FluentBitRoute:

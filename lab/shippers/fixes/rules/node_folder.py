@@ -38,7 +38,6 @@ class NodeFolder:
         return f"{self.host_path}/{self.subfolder}".rstrip("/")
 
     def variables(self) -> list[AddVariable]:
-        """Return the edits that define the variables."""
         return [
             AddVariable({"name": variable, "valueFrom": {"fieldRef": {"fieldPath": pod_field}}})
             for variable, pod_field in self.pod_field_by_variable.items()
@@ -48,20 +47,23 @@ class NodeFolder:
 def private_node_folder(config: ShipperConfig) -> NodeFolder:
     """Return a folder that no other release of the shipper gets."""
     container = config.container
-    name = container.workload["metadata"]["name"]
+    workload_name = container.workload["metadata"]["name"]
     if config.is_named:
-        return NodeFolder(f"{STATE_ON_NODE}/{container.namespace}/{name}", {})
+        return NodeFolder(f"{STATE_ON_NODE}/{container.namespace}/{workload_name}", {})
 
-    # A release name that the lab has guessed must not end up in the path.
+    # A release name that the lab has guessed must not end up in the path. For Fluent Bit and the
+    # release "guess", the DaemonSet "guess-agent" gets the folder "fluent-bit-agent".
     release = container.draft.release
     guessed_name = release.name if release and release.is_name_guessed else None
+    folder_name = workload_name
     if guessed_name:
-        name = dns_label(f"{config.program}-{name.replace(guessed_name, '')}")
+        without_release = workload_name.replace(guessed_name, "")
+        folder_name = dns_label(f"{config.program}-{without_release}")
 
     pod_field_by_variable = {"STATE_NAMESPACE": "metadata.namespace"}
     if label := _release_label(container.workload, guessed_name):
         pod_field_by_variable["STATE_RELEASE"] = f"metadata.labels['{label}']"
-    return NodeFolder(f"{STATE_ON_NODE}/{name}", pod_field_by_variable)
+    return NodeFolder(f"{STATE_ON_NODE}/{folder_name}", pod_field_by_variable)
 
 
 def _release_label(workload: Object, guessed_name: str | None) -> str | None:
@@ -72,5 +74,6 @@ def _release_label(workload: Object, guessed_name: str | None) -> str | None:
         return None
 
     selector = section(workload, "spec", "selector", "matchLabels")
-    keys = [key for key, value in selector.items() if guessed_name in str(value)]
-    return max(keys, key=lambda key: "release" in key, default=None)
+    labels = [label for label, value in selector.items() if guessed_name in str(value)]
+    preferred = [label for label in labels if "release" in label]
+    return next(iter(preferred or labels), None)

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.logs.formats.tree import Setting
+from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_batches import LINE_BYTES, batch_in_queue
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, find_route
@@ -25,7 +25,7 @@ from lab.shippers.fixes.rules.otel_collector_state import (
 )
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import choose_storage
-from lab.shippers.fixes.versions import CONTAINER_OPERATOR
+from lab.shippers.fixes.versions import CONTAINER_OPERATOR_VERSION
 
 _CHART_LINE_BYTES = 102_400
 """The official chart sets this size by default, so it is not a limit that the user chose."""
@@ -38,13 +38,13 @@ def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """
     route = find_route(scope)
     storage = choose_storage(scope, buffers_bytes=total_disk_bytes(route))
-    extension = choose_extension(route.root, storage)
+    storage_extension = choose_extension(route.root, storage)
 
     yield from endless_retries(route)
-    yield from disk_queue(route, extension)
+    yield from disk_queue(route, storage_extension)
     yield from batch_in_queue(route)
-    yield from restart_fixes(route, extension)
-    if not extension.storage.is_on_node:
+    yield from restart_fixes(route, storage_extension)
+    if not storage_extension.storage.is_on_node:  # As root, the state could outlast the pod.
         yield from state_as_root(route)
     yield from _join_long_lines(route)
     yield from _no_topic_ids(route)
@@ -52,23 +52,12 @@ def find_fixes(scope: EditScope) -> Iterator[Fix]:
 
 
 def _join_long_lines(route: CollectorRoute) -> Iterator[Fix]:
-    edits = []
-    for operator in route.container_operators():
-        size = operator["max_log_size"]
-        if 0 < size.number(0) < LINE_BYTES:
-            is_default = size.number(0) == _CHART_LINE_BYTES
-            edits += route.scope.set_limit(size, LINE_BYTES, is_default=is_default)
-
-    note = "A line above 512 KiB arrives in pieces."
+    edits = _line_limit_edits(route)
+    note = f"A line above {LINE_BYTES // 1024} KiB arrives in pieces."
     plain_receivers = [receiver for receiver in route.receivers if not _parses_lines(receiver)]
     if plain_receivers:
+        edits += [edit for receiver in plain_receivers for edit in _new_operator_edits(receiver)]
         note += " The body is then the line without the runtime's prefix. Check what reads it."
-    for receiver in plain_receivers:
-        file_path = receiver["include_file_path"]
-        edits += file_path.set(True, unless=file_path.flag())
-        edits += receiver["operators"].set(
-            [{"type": "container", "add_metadata_from_filepath": False, "max_log_size": LINE_BYTES}]
-        )
 
     fix = Fix(
         "join-long-lines",
@@ -83,7 +72,30 @@ def _join_long_lines(route: CollectorRoute) -> Iterator[Fix]:
             "The receiver parses lines in its own way. "
             "Put the `container` operator first, and adapt the later operators to it."
         )
-        yield replace(fix, note=advice, version_min=CONTAINER_OPERATOR, is_manual=True)
+        yield replace(fix, note=advice, version_min=CONTAINER_OPERATOR_VERSION, is_manual=True)
+
+
+def _line_limit_edits(route: CollectorRoute) -> list[ConfigEdit]:
+    edits = []
+    for operator in route.container_operators():
+        limit = operator["max_log_size"]
+        limit_bytes = limit.number(0)  # Zero means that there is no limit.
+        if 0 < limit_bytes < LINE_BYTES:
+            is_default = limit_bytes == _CHART_LINE_BYTES
+            edits += route.scope.limit_edits(limit, LINE_BYTES, is_default=is_default)
+    return edits
+
+
+def _new_operator_edits(receiver: Setting) -> list[ConfigEdit]:
+    """Add a `container` operator that only joins lines. It tells files apart by their path."""
+    file_path = receiver["include_file_path"]
+    edits = [] if file_path.flag() else file_path.set(True)
+    operator = {
+        "type": "container",
+        "add_metadata_from_filepath": False,
+        "max_log_size": LINE_BYTES,
+    }
+    return edits + receiver["operators"].set([operator])
 
 
 def _parses_lines(receiver: Setting) -> bool:
@@ -98,8 +110,7 @@ def _no_topic_ids(route: CollectorRoute) -> Iterator[Fix]:
     edits = []
     for queue in editable_queues(route, ["kafka"]):
         setting = queue.exporter["protocol_version"]
-        version = [int(part) for part in re.findall(r"[0-9]{1,9}", setting.text())]
-        if not version or version >= [2, 8]:  # Topic IDs came with version 2.8.
+        if _uses_topic_ids(setting.text()):
             edits += setting.set("2.7.0")
 
     if edits:
@@ -113,6 +124,12 @@ def _no_topic_ids(route: CollectorRoute) -> Iterator[Fix]:
             "so an older version identifies a topic by its name.",
             choices=("old-protocol",),
         )
+
+
+def _uses_topic_ids(protocol_version: str) -> bool:
+    """Return whether a version is 2.8 or later. Without one, the client uses its newest."""
+    numbers = [int(part) for part in re.findall(r"[0-9]{1,9}", protocol_version)]
+    return not numbers or numbers >= [2, 8]
 
 
 def _losses_without_setting(route: CollectorRoute) -> Iterator[Fix]:

@@ -3,6 +3,8 @@
 A `batch` processor holds lines in memory, where a crash loses them. It also limits a batch only by
 its number of lines, so the destination may refuse the batch as too large. The `batch` settings of
 an exporter's `sending_queue` have neither drawback.
+
+A limit that the user has chosen stays, unless the user allows changing it (`scope.must_keep`).
 """
 
 from collections.abc import Iterator
@@ -13,7 +15,7 @@ from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, exporters_of, type_of
 from lab.shippers.fixes.rules.otel_collector_queue import (
-    BYTE_LIMITS,
+    BYTE_LIMITS_VERSION,
     GRPC_EXPORTERS,
     LOCAL_EXPORTERS,
     REQUEST_BYTES,
@@ -30,11 +32,15 @@ _DEFAULT_MESSAGE_BYTES = 1_000_000
 _DEFAULT_BATCH_LINES = 8192
 _FLUSH_TIMEOUT = "200ms"  # Only versions since 0.138 have this as the default.
 
+# A batch may fill these shares of the destination's limit. The Collector measures it as protobuf,
+# so one that is sent as JSON must be smaller.
+_KAFKA_SHARE = 0.9
+_KAFKA_JSON_SHARE = 0.6
+_REQUEST_JSON_SHARE = 0.5
+
 
 @dataclass(frozen=True, slots=True, repr=False)
 class _BatchStep:
-    """Names a `batch` processor in one pipeline."""
-
     pipeline: Setting
     name: str
 
@@ -50,12 +56,9 @@ class _BatchStep:
 def batch_in_queue(route: CollectorRoute) -> Iterator[Fix]:
     """Yield the fix with which the exporters' queues form the batches, in place of a processor."""
     steps = _removable_batch_steps(route)
+    # A queue has one set of batch settings, so it takes those of the first processor.
     processor = route.root["processors"][steps[0].name] if steps else None
-
-    # A queue must form batches if it replaces a processor, or if its destination limits their size.
-    names = set(exporters_of([step.pipeline for step in steps], route.root))
-    names.update(queue.name for queue in editable_queues(route, ["kafka", *GRPC_EXPORTERS]))
-    queues = [queue for queue in editable_queues(route) if queue.name in names]
+    queues = _queues_that_must_batch(route, steps)
 
     edits = [step.removal() for step in steps]
     for queue in queues:
@@ -66,34 +69,45 @@ def batch_in_queue(route: CollectorRoute) -> Iterator[Fix]:
     if not edits:
         return
 
-    notes = []
-    if steps:
-        removed = join_with_and([step.describe() for step in steps])
-        notes.append(
-            f"This removes the processor {removed}, which holds lines in memory. "
-            "All other processors stay."
-        )
-    notes.append("The exporter's queue forms the batches, and splits those that are too large.")
-    if editable_queues(route, ["kafka"]):
-        notes.append("A line above the operator's `max_log_size` arrives in pieces.")
-
     yield Fix(
         "batch-in-queue",
         ("oversized-line", "large-batch", *RESTARTS),
         cause="A batch is dropped as a whole if it exceeds the destination's limit, "
         "or if it is not yet in the queue at a crash.",
         edits=tuple(dict.fromkeys(edits)),
-        note=" ".join(notes),
-        version_min=newest([BYTE_LIMITS, *(queue.version_min() for queue in queues)]),
+        note=_note(route, steps),
+        version_min=newest([BYTE_LIMITS_VERSION, *(queue.version_min() for queue in queues)]),
     )
 
 
+def _queues_that_must_batch(route: CollectorRoute, steps: list[_BatchStep]) -> list[Queue]:
+    """Return the queues that replace a processor, or whose destination limits a batch's size."""
+    names = set(exporters_of([step.pipeline for step in steps], route.root))
+    names.update(queue.name for queue in editable_queues(route, ["kafka", *GRPC_EXPORTERS]))
+    return [queue for queue in editable_queues(route) if queue.name in names]
+
+
+def _note(route: CollectorRoute, steps: list[_BatchStep]) -> str:
+    sentences = []
+    if steps:
+        removed = join_with_and([step.describe() for step in steps])
+        sentences.append(
+            f"This removes the processor {removed}, which holds lines in memory. "
+            "All other processors stay."
+        )
+    sentences.append("The exporter's queue forms the batches, and splits those that are too large.")
+    if editable_queues(route, ["kafka"]):
+        sentences.append("A line above the operator's `max_log_size` arrives in pieces.")
+    return " ".join(sentences)
+
+
 def _removable_batch_steps(route: CollectorRoute) -> list[_BatchStep]:
-    """Return the batch processors whose work the exporters' queues can take over."""
-    # With several servers, the processor keeps the error of one full queue from the receiver,
-    # which would retry for all of them.
+    # Without the processor, one full queue would make the receiver send again to all servers.
+    if has_several_servers(route):
+        return []
+    # Without it, the queue gets small requests, so a size in requests would hold far fewer lines.
     queues = editable_queues(route)
-    if has_several_servers(route) or any(queue.keeps_request_limit for queue in queues):
+    if any(queue.keeps_request_limit for queue in queues):
         return []
 
     editable_names = {queue.name for queue in queues}
@@ -101,8 +115,9 @@ def _removable_batch_steps(route: CollectorRoute) -> list[_BatchStep]:
     for pipeline in route.pipelines:
         other_exporters = exporters_of([pipeline], route.root).keys() - editable_names
         if any(type_of(name) not in LOCAL_EXPORTERS for name in other_exporters):
-            continue
+            continue  # Such an exporter gets no edits, and would be left without batches.
         for name in pipeline["processors"].texts():
+            # The new batch settings do not group by metadata, so they cannot replace that.
             groups_by_metadata = route.root["processors"][name]["metadata_keys"].exists
             if type_of(name) == "batch" and not groups_by_metadata:
                 steps.append(_BatchStep(pipeline, name))
@@ -111,10 +126,10 @@ def _removable_batch_steps(route: CollectorRoute) -> list[_BatchStep]:
 
 def _batch_edits(queue: Queue, processor: Setting | None) -> list[ConfigEdit]:
     """Return the edits that let a queue form the batches, in place of `processor` if it is set."""
-    if _keeps_batch_limit(queue):
+    if _queue_limit_stays(queue):
         return []
 
-    if processor and _keeps_line_limit(queue, processor):
+    if processor and _processor_limit_stays(queue, processor):
         unit = "items"
         size_max = int(processor["send_batch_max_size"].number(0))
         size_min = min(int(processor["send_batch_size"].number(_DEFAULT_BATCH_LINES)), size_max)
@@ -128,17 +143,16 @@ def _batch_edits(queue: Queue, processor: Setting | None) -> list[ConfigEdit]:
     if unit == queue.unit:
         size_min = min(size_min, int(queue.size))
 
-    users_timeout = processor["timeout"].value if processor else None
+    old_timeout = processor["timeout"].value if processor else None
     batch = queue.settings["batch"]
-    return [
-        *batch["sizer"].set(unit),
-        *batch["min_size"].set(size_min),
-        *batch["max_size"].set(size_max),
-        *batch["flush_timeout"].add(users_timeout or _FLUSH_TIMEOUT),
-    ]
+    edits = batch["sizer"].set(unit)
+    edits += batch["min_size"].set(size_min) + batch["max_size"].set(size_max)
+    if not batch["flush_timeout"].exists:
+        edits += batch["flush_timeout"].set(old_timeout or _FLUSH_TIMEOUT)
+    return edits
 
 
-def _keeps_batch_limit(queue: Queue) -> bool:
+def _queue_limit_stays(queue: Queue) -> bool:
     """Return whether a queue already limits its batches, and that limit is safe or must stay."""
     batch = queue.settings["batch"]
     size_max = batch["max_size"].number(0)
@@ -149,22 +163,19 @@ def _keeps_batch_limit(queue: Queue) -> bool:
     return is_safe or queue.scope.must_keep(batch["max_size"])
 
 
-def _keeps_line_limit(queue: Queue, processor: Setting) -> bool:
+def _processor_limit_stays(queue: Queue, processor: Setting) -> bool:
     limit = processor["send_batch_max_size"]
     return int(limit.number(0)) != 0 and queue.scope.must_keep(limit)
 
 
 def _batch_bytes_max(queue: Queue) -> int:
-    """Return the largest batch that the destination takes.
-
-    The Collector measures a batch as protobuf, so one that is sent as JSON must be smaller.
-    """
+    """Return the largest batch that the destination takes."""
     exporter = queue.exporter
     is_json = "json" in (exporter["logs"]["encoding"].text() or exporter["encoding"].text())
     if queue.exporter_type == "kafka":
         message_bytes = exporter["producer"]["max_message_bytes"].number(_DEFAULT_MESSAGE_BYTES)
-        return int(message_bytes * (0.6 if is_json else 0.9))
-    return REQUEST_BYTES // 2 if is_json else REQUEST_BYTES
+        return int(message_bytes * (_KAFKA_JSON_SHARE if is_json else _KAFKA_SHARE))
+    return int(REQUEST_BYTES * _REQUEST_JSON_SHARE) if is_json else REQUEST_BYTES
 
 
 def _kafka_line_size_edits(route: CollectorRoute) -> list[ConfigEdit]:
@@ -172,11 +183,14 @@ def _kafka_line_size_edits(route: CollectorRoute) -> list[ConfigEdit]:
     queues = editable_queues(route, ["kafka"])
     if not queues:
         return []
-    line_bytes_max = max(min(map(_batch_bytes_max, queues)), LINE_BYTES)
+    smallest_batch_bytes = min(map(_batch_bytes_max, queues))
+    # Keep any limit that fits into a batch, and never replace one by a larger one.
+    acceptable_bytes = max(smallest_batch_bytes, LINE_BYTES)
 
     edits = []
     for operator in route.container_operators():
         size = operator["max_log_size"]
-        if not 0 < size.number(0) <= line_bytes_max:
-            edits += route.scope.set_limit(size, LINE_BYTES)
+        is_unlimited = size.number(0) <= 0
+        if is_unlimited or size.number(0) > acceptable_bytes:
+            edits += route.scope.limit_edits(size, LINE_BYTES)
     return edits

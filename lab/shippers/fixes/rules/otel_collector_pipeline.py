@@ -2,9 +2,13 @@
 
 A pipeline carries one *signal*, such as logs or metrics, from receivers to exporters. A *connector*
 is an exporter of one pipeline and a receiver of another, so lines can pass several pipelines.
+
+The lab proves a fix by a test, in which some pods log numbered lines. A *route* is the part of a
+config that these lines pass.
 """
 
 from dataclasses import dataclass
+from functools import partial
 
 from lab.logs.formats.settings import LogPath
 from lab.logs.formats.tree import Setting
@@ -41,19 +45,21 @@ def find_route(scope: EditScope) -> CollectorRoute:
     """Follow the test's lines through a config."""
     root = scope.config.root
     used_names = dict.fromkeys(_component_names(_log_pipelines(root), "receivers"))
+    # A `receiver_creator` starts receivers at run time. They may read pod logs, but get no edits.
     creators = [name for name in used_names if type_of(name) == "receiver_creator"]
     file_receivers = [name for name in used_names if type_of(name) in ("filelog", "file_log")]
 
-    def paths_of(name: str) -> list[LogPath]:
-        receiver = root["receivers"][name]
-        return log_paths(receiver["include"].texts("logs"), receiver["exclude"].texts())
-
-    # A `receiver_creator` starts its own receivers at run time. It comes first, because the first
-    # entry is the fallback if no receiver reads pod logs, and an unrelated one must not be edited.
-    tested_names = scope.tested_inputs([*creators, *file_receivers], paths_of)
+    # If no receiver reads pod logs, `tested_inputs` returns the first. With a creator, that must
+    # not be an unrelated file receiver.
+    tested_names = scope.tested_inputs([*creators, *file_receivers], partial(_paths_of, root))
     receivers = [root["receivers"][name] for name in tested_names if name in file_receivers]
     pipelines = _pipelines_fed_by({*tested_names, *creators}, root)
     return CollectorRoute(scope, root, receivers, pipelines, exporters_of(pipelines, root))
+
+
+def _paths_of(root: Setting, receiver_name: str) -> list[LogPath]:
+    receiver = root["receivers"][receiver_name]
+    return log_paths(receiver["include"].texts(role="logs"), receiver["exclude"].texts())
 
 
 def signals_of(root: Setting, exporter: str) -> list[str]:
@@ -71,6 +77,7 @@ def exporters_of(pipelines: list[Setting], root: Setting) -> dict[str, Setting]:
     later_pipelines = _pipelines_fed_by(_connectors_of(pipelines, root), root)
     names = _component_names(pipelines + later_pipelines, "exporters")
 
+    # The keys are numbers only if the config wrongly has a list here.
     defined_names = [name for name in root["exporters"].children if isinstance(name, str)]
     return {name: root["exporters"][name] for name in defined_names if name in names}
 
@@ -91,11 +98,9 @@ def _connectors_of(pipelines: list[Setting], root: Setting) -> set[str]:
 
 def _pipelines_fed_by(sources: set[str], root: Setting) -> list[Setting]:
     """Return the log pipelines that get the lines of these receivers or connectors."""
-    pipelines = _log_pipelines(root)
-    reached: list[Setting] = []
-    for _ in pipelines:  # Each round follows one more connector.
-        reached = [pipeline for pipeline in pipelines if _receives_from(pipeline, sources)]
-        sources = sources | _connectors_of(reached, root)
+    reached = [pipeline for pipeline in _log_pipelines(root) if _receives_from(pipeline, sources)]
+    if new_connectors := _connectors_of(reached, root) - sources:
+        return _pipelines_fed_by(sources | new_connectors, root)
     return reached
 
 

@@ -15,18 +15,20 @@ from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.rules.storage import DISK_BUFFER_BYTES, DISK_BUFFER_BYTES_MIN
 
 MEMORY_QUEUE_BYTES = 64_000_000
-"""Chosen: the lines take three to four times as much memory, and 512 MiB is a usual limit."""
+"""The lines take three to four times this much memory, which fits a usual limit of 512 MiB."""
 REQUEST_BYTES = 3_000_000
 """A batch has at most this size, because gRPC servers and Loki accept 4 MiB by default."""
 DISK_QUEUE_REQUESTS = 10_000
 """A version that cannot count bytes gets this size. At 100 lines of 1 KB a request, it is 1 GB."""
 _DEFAULT_QUEUE_SIZE = 1000
+_ITEM_BYTES = 1000
+_REQUEST_ITEMS = 100
 
-BLOCKING = "0.123.0"
+BLOCKING_VERSION = "0.123.0"
 """Since this version, a full queue can stop the reading."""
-BYTE_LIMITS = "0.130.0"
+BYTE_LIMITS_VERSION = "0.130.0"
 """Since this version, a queue on disk can count bytes and form batches."""
-ELASTICSEARCH_RETRIES = "0.148.0"
+ELASTICSEARCH_RETRIES_VERSION = "0.148.0"
 """Before this version, the exporter `elasticsearch` ignores `max_retries`, stops pausing between
 retries, or sends past its queue."""
 
@@ -49,6 +51,7 @@ class Capacity:
 class Queue:
     """Reads and edits the `sending_queue` of one exporter.
 
+    A size that the user has chosen stays, unless the user allows changing it (`scope.must_keep`).
     `may_block` is false if another exporter gets the same lines, and must go on when this queue is
     full.
     """
@@ -75,7 +78,7 @@ class Queue:
     def will_block(self) -> bool:
         """Return whether the full queue stops the reading, once it has its edits."""
         blocks_today = self.settings["block_on_overflow"].flag()
-        return blocks_today or (self.may_block and self.scope.has_version(BLOCKING))
+        return blocks_today or (self.may_block and self.scope.has_version(BLOCKING_VERSION))
 
     @property
     def unit(self) -> str:
@@ -88,7 +91,7 @@ class Queue:
 
     @property
     def has_default_size(self) -> bool:
-        """Return whether the config only repeats the size that most exporters have by default."""
+        """Return whether the config spells out the default size. Elasticsearch's is another."""
         if self.unit != "requests" or self.exporter_type == "elasticsearch":
             return False
         return self.settings["queue_size"].number(0) == _DEFAULT_QUEUE_SIZE
@@ -103,50 +106,59 @@ class Queue:
     def version_min(self, *, on_disk: bool = False) -> str | None:
         """Return the version that this queue's edits need, or None if any will do."""
         if self.exporter_type == "elasticsearch":
-            return ELASTICSEARCH_RETRIES
-        return BYTE_LIMITS if on_disk and self.unit != "requests" else None
+            return ELASTICSEARCH_RETRIES_VERSION
+        return BYTE_LIMITS_VERSION if on_disk and self.unit != "requests" else None
 
     def enable_edits(self) -> list[ConfigEdit]:
-        """Return the edits that turn the queue on, and let it stop the reading when it is full."""
-        edits = self.settings["enabled"].set(True, unless=self.is_enabled)
+        """Return the edits that turn the queue on, and let it block."""
+        return self.settings["enabled"].set(True, unless=self.is_enabled) + self.blocking_edits()
+
+    def blocking_edits(self) -> list[ConfigEdit]:
+        """Return the edit that lets the full queue stop the reading, if it may and does not yet."""
         blocking = self.settings["block_on_overflow"]
-        if self.will_block and not blocking.flag():
-            edits += blocking.set(True)
-        return edits
+        return blocking.set(True) if self.will_block and not blocking.flag() else []
 
     def size_edits(self, *, on_disk: bool) -> list[ConfigEdit]:
         """Return the edits for a size that suits a queue on disk, or a queue in memory."""
-        size = self.settings["queue_size"]
-        if self.scope.must_keep(size, is_default=self.has_default_size):
+        capacity = self._new_capacity(on_disk=on_disk)
+        if capacity is None:
             return []
+        size_edits = self.settings["queue_size"].set(capacity.size)
+        if capacity.unit == "requests" or self.unit == "bytes":
+            return size_edits
 
-        if not self.scope.has_version(BYTE_LIMITS):
-            is_enough = not on_disk or size.number(0) >= DISK_QUEUE_REQUESTS
-            return size.set(DISK_QUEUE_REQUESTS, unless=is_enough)
-
-        new_bytes = DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES
-        if self.unit == "bytes":
-            bytes_min = DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES
-            return size.set(new_bytes, unless=size.number(0) >= bytes_min)
-
-        edits = self.settings["sizer"].set("bytes") + size.set(new_bytes)
-        if self.settings["batch"].exists:  # The batch would take over the queue's new unit.
+        edits = self.settings["sizer"].set("bytes") + size_edits
+        # A batch without a unit uses the queue's, so its sizes would now be read as bytes.
+        if self.settings["batch"].exists:
             edits += self.settings["batch"]["sizer"].add("items")
         return edits
 
+    def _new_capacity(self, *, on_disk: bool) -> Capacity | None:
+        """Return the size that the queue should get, or None if it keeps its own."""
+        size = self.settings["queue_size"]
+        if self.scope.must_keep(size, is_default=self.has_default_size):
+            return None
+
+        if not self.scope.has_version(BYTE_LIMITS_VERSION):
+            is_too_small = on_disk and size.number(0) < DISK_QUEUE_REQUESTS
+            return Capacity("requests", DISK_QUEUE_REQUESTS) if is_too_small else None
+
+        bytes_min = DISK_BUFFER_BYTES_MIN if on_disk else REQUEST_BYTES
+        if self.unit == "bytes" and size.number(0) >= bytes_min:
+            return None
+        return Capacity("bytes", DISK_BUFFER_BYTES if on_disk else MEMORY_QUEUE_BYTES)
+
     def capacity_on_disk(self) -> Capacity:
-        """Return the size that the queue has once it is on disk."""
-        if not self.size_edits(on_disk=True):
-            return Capacity(self.unit, self.size)
-        if self.scope.has_version(BYTE_LIMITS):
-            return Capacity("bytes", DISK_BUFFER_BYTES)
-        return Capacity("requests", DISK_QUEUE_REQUESTS)
+        """Return the size that the queue has after the edits for a queue on disk."""
+        return self._new_capacity(on_disk=True) or Capacity(self.unit, self.size)
 
     def disk_bytes(self) -> float:
-        """Return the content of the full queue on disk. A request counts as 100 lines of 1 KB."""
+        """Estimate the content of the full queue on disk."""
         capacity = self.capacity_on_disk()
-        bytes_per_unit = {"bytes": 1, "items": 1000}.get(capacity.unit, 100_000)
-        return capacity.size * bytes_per_unit
+        if capacity.unit == "bytes":
+            return capacity.size
+        items = capacity.size if capacity.unit == "items" else capacity.size * _REQUEST_ITEMS
+        return items * _ITEM_BYTES
 
 
 def has_several_servers(route: CollectorRoute) -> bool:
@@ -180,7 +192,7 @@ def full_queue_note(route: CollectorRoute) -> str:
             return "A full queue refuses new lines, so that the other exporters go on."
         return (
             "A full queue refuses new lines, "
-            f"because only versions since {BLOCKING} can stop reading."
+            f"because only versions since {BLOCKING_VERSION} can stop reading."
         )
 
     note = (

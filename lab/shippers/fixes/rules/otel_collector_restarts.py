@@ -1,7 +1,9 @@
 """Finds the fixes that let a new Collector process read the lines that the old one had not sent.
 
 There are three: store the receivers' offsets, send whole files again where offsets would end with
-the pod, and turn on a feature gate. Those that the user allows are merged into one fix.
+the pod, and turn on a feature gate. The last two have a cost, which the user accepts with
+`--allow resend` and `--allow alpha-gate`. Whether offsets help depends on the other two, so all
+that are allowed are merged into one fix.
 """
 
 import re
@@ -12,8 +14,8 @@ from lab.shippers.fixes.edits import AddArgument, Fix, merge_fixes
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute
 from lab.shippers.fixes.rules.otel_collector_state import (
     Extension,
+    extension_is_as_durable,
     extension_outlasts_pod,
-    is_durable_enough,
 )
 from lab.shippers.fixes.rules.scenario_groups import RESTARTS
 from lab.shippers.fixes.rules.storage import Storage
@@ -35,9 +37,7 @@ _GATE_FIX = Fix(
 def restart_fixes(route: CollectorRoute, extension: Extension) -> Iterator[Fix]:
     """Yield the merged fix, and then each fix that needs a choice which is not allowed."""
     scope = route.scope
-    arguments = route.root.syntax.reader.arguments
-    # This matches `--feature-gates=GATE` and `+GATE`, but not `-GATE`, which turns it off.
-    has_gate = any(re.search(rf"(?:^|[=,+]){GATE}", argument) for argument in arguments)
+    has_gate = _has_gate(route)
     can_add_gate = not has_gate and scope.has_version(_GATE_VERSION)
     will_have_gate = has_gate or (can_add_gate and "alpha-gate" in scope.allowed)
 
@@ -53,24 +53,35 @@ def restart_fixes(route: CollectorRoute, extension: Extension) -> Iterator[Fix]:
     yield from (part for part in parts if part not in allowed_parts)
 
 
+def _has_gate(route: CollectorRoute) -> bool:
+    """Look for `--feature-gates=GATE` or `+GATE`, but not for `-GATE`, which turns it off."""
+    arguments = route.root.syntax.reader.arguments
+    return any(re.search(rf"(?:^|[=,+]){GATE}", argument) for argument in arguments)
+
+
 def _keep_offsets(
     route: CollectorRoute, extension: Extension, *, will_have_gate: bool
 ) -> Iterator[Fix]:
+    """Yield the fix for the receivers whose offsets are missing, or less durable than they can be.
+
+    A receiver that will read whole files again loses nothing in a crash. Offsets would make it skip
+    the lines that were in memory, so it gets them only together with the gate. Any other receiver
+    always gets them.
+    """
     storage = extension.storage
     gets_resend_fix = not storage.is_on_node and "resend" in route.scope.allowed
     edits = []
     for receiver in route.receivers:
-        if is_durable_enough(route.root, receiver["storage"].text(), storage):
+        if extension_is_as_durable(route.root, receiver["storage"].text(), storage):
             continue
 
-        # A receiver that reads whole files again loses nothing in a crash. With offsets it would,
-        # unless the gate is on.
-        resends = _starts_at_beginning(receiver) or gets_resend_fix
-        if resends and not will_have_gate:
+        will_reread_files = _starts_at_beginning(receiver) or gets_resend_fix
+        if will_reread_files and not will_have_gate:
             continue
 
         edits += receiver["storage"].set(extension.name)
-        if storage.is_on_node and not resends:
+        # Offsets that outlast the pod let it start unknown files at the beginning, at little cost.
+        if storage.is_on_node and not will_reread_files:
             edits += receiver["start_at"].set("beginning")
     if not edits:
         return
@@ -87,6 +98,7 @@ def _keep_offsets(
 
 
 def _resend_after_restart(route: CollectorRoute, storage: Storage) -> Iterator[Fix]:
+    """Yield the fix for the receivers whose offsets end with the pod, as in an emptyDir."""
     edits = []
     for receiver in route.receivers:
         if not extension_outlasts_pod(route.root, receiver["storage"].text(), storage):

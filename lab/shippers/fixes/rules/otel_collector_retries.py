@@ -5,7 +5,6 @@ own, which end with their number, with its time-out, and at any status but 429.
 """
 
 from collections.abc import Iterator
-from dataclasses import replace
 
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import LOKI_LIMIT, Fix, OutageLimit
@@ -28,7 +27,8 @@ _DEFAULT_RETRY_S = 300
 _ELASTICSEARCH_DEFAULT_RETRIES = 2
 _ELASTICSEARCH_DEFAULT_TIMEOUT_S = 90
 _ELASTICSEARCH_RETRIES = 1_000_000  # This stands for retries without end.
-_HOUR_S = 3600
+_ELASTICSEARCH_TIMEOUT_S = 3600
+_TEMPORARY_STATUSES = (429, 502, 503, 504)
 
 
 def endless_retries(route: CollectorRoute) -> Iterator[Fix]:
@@ -43,7 +43,7 @@ def endless_retries(route: CollectorRoute) -> Iterator[Fix]:
         edits += retry_edits
         versions.append(queue.version_min())
         if queue.is_enabled:
-            edits += queue.enable_edits()
+            edits += queue.blocking_edits()
             edits += queue.size_edits(on_disk=queue.settings["storage"].exists)
     if not edits:
         return
@@ -77,39 +77,46 @@ def _common_retry_edits(
     retry = component["retry_on_failure"]
     edits = []
     if not retry["enabled"].flag(default=is_on_by_default):
-        # Retries that the user has turned off count as a limit that the user chose.
-        if scope.must_keep(retry["enabled"], is_default=not is_on_by_default):
+        # If retries are on by default, the user has turned them off, which counts as a limit.
+        if is_on_by_default and scope.must_keep(retry["enabled"]):
             return []
         edits += retry["enabled"].set(True)
 
     limit = retry["max_elapsed_time"]
     limit_s = limit.seconds(_DEFAULT_RETRY_S)
     if limit_s != 0:  # Zero means that there is no limit.
-        edits += scope.set_limit(limit, 0, is_default=limit_s == _DEFAULT_RETRY_S)
+        edits += scope.limit_edits(limit, 0, is_default=limit_s == _DEFAULT_RETRY_S)
     return edits
 
 
 def _elasticsearch_retry_edits(scope: EditScope, exporter: Setting) -> list[ConfigEdit]:
     retry = exporter["retry"]
-    is_on = retry["enabled"].flag(default=True)
-    must_stay_off = scope.must_keep(retry["enabled"], is_default=is_on)
-    if must_stay_off or scope.must_keep(retry["max_requests"]):
+    is_off = not retry["enabled"].flag(default=True)
+    old_count = retry["max_requests"]  # `max_retries` has replaced this setting.
+    if (is_off and scope.must_keep(retry["enabled"])) or scope.must_keep(old_count):
         return []
-    edits = retry["enabled"].set(True, unless=is_on) + retry["max_requests"].remove()
 
-    count = retry["max_retries"].number(_ELASTICSEARCH_DEFAULT_RETRIES)
-    if count < _ELASTICSEARCH_RETRIES:
-        is_default = count == _ELASTICSEARCH_DEFAULT_RETRIES
-        edits += scope.set_limit(
-            retry["max_retries"], _ELASTICSEARCH_RETRIES, is_default=is_default
-        )
+    edits = retry["enabled"].set(True) if is_off else []
+    edits += old_count.remove()
+    edits += _max_retries_edits(scope, retry["max_retries"])
+    edits += _timeout_edits(scope, exporter["timeout"])
+    return edits + retry["retry_on_status"].add(list(_TEMPORARY_STATUSES))
 
-    timeout_s = exporter["timeout"].seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S)
-    if timeout_s < _HOUR_S:
-        is_default = timeout_s == _ELASTICSEARCH_DEFAULT_TIMEOUT_S
-        edits += scope.set_limit(exporter["timeout"], "1h", is_default=is_default)
 
-    return edits + retry["retry_on_status"].add([429, 502, 503, 504])
+def _max_retries_edits(scope: EditScope, max_retries: Setting) -> list[ConfigEdit]:
+    count = max_retries.number(_ELASTICSEARCH_DEFAULT_RETRIES)
+    if count >= _ELASTICSEARCH_RETRIES:
+        return []
+    is_default = count == _ELASTICSEARCH_DEFAULT_RETRIES
+    return scope.limit_edits(max_retries, _ELASTICSEARCH_RETRIES, is_default=is_default)
+
+
+def _timeout_edits(scope: EditScope, timeout: Setting) -> list[ConfigEdit]:
+    timeout_s = timeout.seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S)
+    if timeout_s >= _ELASTICSEARCH_TIMEOUT_S:
+        return []
+    is_default = timeout_s == _ELASTICSEARCH_DEFAULT_TIMEOUT_S
+    return scope.limit_edits(timeout, f"{_ELASTICSEARCH_TIMEOUT_S // 3600}h", is_default=is_default)
 
 
 def outage_limits(queue: Queue) -> Iterator[OutageLimit]:
@@ -121,49 +128,36 @@ def outage_limits(queue: Queue) -> Iterator[OutageLimit]:
         )
         yield OutageLimit(capacity.size / _REQUESTS_PER_S, reason)
 
-    if queue.exporter_type == "elasticsearch":
-        yield from _elasticsearch_retry_limits(queue)
-    else:
-        yield from _common_retry_limits(queue)
+    yield from _retry_limits(queue)
 
     urls = queue.exporter["endpoint"].text() + queue.exporter["logs_endpoint"].text()
     if "loki" in f"{queue.name} {urls}".lower():
         yield LOKI_LIMIT
 
 
-def _common_retry_limits(queue: Queue) -> Iterator[OutageLimit]:
-    retry = queue.exporter["retry_on_failure"]
-    if limit_s := retry["max_elapsed_time"].seconds(_DEFAULT_RETRY_S):  # Zero means no limit.
-        yield _time_limit(queue, retry["max_elapsed_time"], limit_s)
-    if not retry["enabled"].flag(default=True):
-        yield _few_retries_limit(queue)
+def _retry_limits(queue: Queue) -> Iterator[OutageLimit]:
+    """Yield the limits of an exporter's retries, and mark those that the fix lifts."""
+    if queue.exporter_type == "elasticsearch":
+        retry = queue.exporter["retry"]
+        duration = queue.exporter["timeout"]
+        duration_s = duration.seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S)
+        count = retry["max_retries"].number(_ELASTICSEARCH_DEFAULT_RETRIES)
+        has_few_retries = count < _ELASTICSEARCH_RETRIES
+    else:
+        retry = queue.exporter["retry_on_failure"]
+        duration = retry["max_elapsed_time"]
+        duration_s = duration.seconds(_DEFAULT_RETRY_S)
+        has_few_retries = False
+    edited_keys = {edit.path[-1] for edit in _exporter_retry_edits(queue)}
 
-
-def _elasticsearch_retry_limits(queue: Queue) -> Iterator[OutageLimit]:
-    timeout = queue.exporter["timeout"]
-    if limit_s := timeout.seconds(_ELASTICSEARCH_DEFAULT_TIMEOUT_S):  # Zero means no limit.
-        yield _time_limit(queue, timeout, limit_s)
-    if _is_edited_by_fix(queue, "timeout"):  # The fix raises this limit, but does not remove it.
-        yield replace(_time_limit(queue, timeout, _HOUR_S), lifted_by=None)
-
-    retry = queue.exporter["retry"]
-    count = retry["max_retries"].number(_ELASTICSEARCH_DEFAULT_RETRIES)
-    if count < _ELASTICSEARCH_RETRIES or not retry["enabled"].flag(default=True):
-        yield _few_retries_limit(queue)
-
-
-def _time_limit(queue: Queue, setting: Setting, limit_s: float) -> OutageLimit:
-    key = setting.path[-1]
+    key = duration.path[-1]
     reason = f"the exporter `{queue.name}` reaches its `{key}`, and drops the batch"
-    return OutageLimit(limit_s, reason, _RETRIES_FIX if _is_edited_by_fix(queue, key) else None)
+    if duration_s:  # Zero means no limit.
+        yield OutageLimit(duration_s, reason, _RETRIES_FIX if key in edited_keys else None)
+    if "timeout" in edited_keys:  # The fix raises Elasticsearch's limit, but does not remove it.
+        yield OutageLimit(_ELASTICSEARCH_TIMEOUT_S, reason)
 
-
-def _few_retries_limit(queue: Queue) -> OutageLimit:
-    reason = f"the exporter `{queue.name}` has few retries or none"
-    is_fixed = _is_edited_by_fix(queue, "enabled", "max_retries")
-    return OutageLimit(0, reason, _RETRIES_FIX if is_fixed else None)
-
-
-def _is_edited_by_fix(queue: Queue, *keys: str | int) -> bool:
-    """Return whether "endless-retries" changes one of these settings of an exporter."""
-    return any(edit.path[-1] in keys for edit in _exporter_retry_edits(queue))
+    if has_few_retries or not retry["enabled"].flag(default=True):
+        reason = f"the exporter `{queue.name}` has few retries or none"
+        gets_more_retries = "enabled" in edited_keys or "max_retries" in edited_keys
+        yield OutageLimit(0, reason, _RETRIES_FIX if gets_more_retries else None)

@@ -8,7 +8,6 @@ user chose, such as `Retry_Limit 5`, unless the user allows `change-limits`.
 import posixpath
 from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from typing import Any, TypeVar
 
 from lab.logs.formats.settings import LogPath
@@ -19,7 +18,7 @@ from lab.logs.inputs.globs import fixed_folder, is_within, matches
 from lab.logs.inputs.writer_logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Choice
-from lab.shippers.fixes.user_files import sets_limit
+from lab.shippers.fixes.user_files import may_be_user_limit
 
 _Input = TypeVar("_Input")
 _EXAMPLE_POD_LOGS = (
@@ -35,7 +34,7 @@ class EditScope:
     Args:
         allowed: the costs that the user accepts.
         namespace: the writers' namespace. None widens the scope to the logs of all pods.
-        empty_dir: whether new state must not be in a folder of the node.
+        empty_dir: whether the user wants new state in an `emptyDir` volume, and not on the node.
         user_lines: the result of `read_user_lines`. None means that the user wrote everything.
     """
 
@@ -44,6 +43,10 @@ class EditScope:
     namespace: str | None
     empty_dir: bool = False
     user_lines: Sequence[str] | None = field(default=None, repr=False)
+
+    @property
+    def covers_all_pods(self) -> bool:
+        return not self.namespace
 
     def has_version(self, version: str) -> bool:
         """Return whether the image has at least this version.
@@ -61,41 +64,44 @@ class EditScope:
         """
         if not limit.exists or is_default:
             return False
-        is_chosen = self.user_lines is None or sets_limit(self.user_lines, limit)
+        is_chosen = self.user_lines is None or may_be_user_limit(self.user_lines, limit)
         return is_chosen and "change-limits" not in self.allowed
 
-    def set_limit(
-        self, limit: Setting, value: Any, *, unless: bool = False, is_default: bool = False
+    def limit_edits(
+        self, limit: Setting, value: Any, *, is_default: bool = False
     ) -> list[ConfigEdit]:
-        """Return the edits of `Setting.set`, or none if the user's limit must stay."""
-        return limit.set(value, unless=unless or self.must_keep(limit, is_default=is_default))
+        """Return the edit that sets a limit, or none if the user's limit must stay."""
+        return [] if self.must_keep(limit, is_default=is_default) else limit.set(value)
 
     def is_tested_output(self, name: object) -> bool:
         """Return whether the test runs a server for the output with this name.
 
-        Names may repeat, so outputs are compared by `where` the name is written in the config.
+        `name` is a value from the parsed config, which knows its file and line. Names may repeat,
+        so outputs are compared by that location.
         """
-        if not self.namespace:
-            return True
-        untested = self.config.settings.other_outputs
-        return all(output.title.where != where(name) for output in untested)
+        untested_locations = [output.title.where for output in self.config.settings.other_outputs]
+        return self.covers_all_pods or where(name) not in untested_locations
 
     def tested_inputs(
         self, inputs: Sequence[_Input], paths_of: Callable[[_Input], Iterable[LogPath]]
     ) -> list[_Input]:
         """Return those of a program's file inputs that get the writers' lines.
 
-        If no input matches the writers' files, the test points the first input for pod logs at
-        them, so that one is returned.
+        If no input matches the writers' files, the test points one at them: the first input for
+        pod logs, or else the very first.
         """
         pod_inputs = [source for source in inputs if self._reads_pod_logs(paths_of(source))]
-        pod_inputs = pod_inputs or list(inputs[:1])
-        if not self.namespace:
+        if not pod_inputs:
+            return list(inputs[:1])
+        if self.covers_all_pods:
             return pod_inputs
 
-        reads = partial(reads_writers, self.config.container, namespace=self.namespace)
-        writer_inputs = [source for source in pod_inputs if any(map(reads, paths_of(source)))]
+        writer_inputs = [source for source in pod_inputs if self._reads_writers(paths_of(source))]
         return writer_inputs or pod_inputs[:1]
+
+    def _reads_writers(self, paths: Iterable[LogPath]) -> bool:
+        container = self.config.container
+        return any(reads_writers(container, path, namespace=self.namespace or "") for path in paths)
 
     def _reads_pod_logs(self, paths: Iterable[LogPath]) -> bool:
         for path in paths:

@@ -1,7 +1,7 @@
-"""Renames the state that a config keeps in a shared folder of the node, such as /var/log.
+"""Gives each copy of a shipper its own offsets and buffers in a shared folder such as /var/log.
 
-The proof of a patch runs several copies of a shipper on the same nodes, and they must not use each
-other's offsets and buffers. State in a hostPath of its own needs no edit here, because
+The lab tests a patch by running copies of the shipper side by side on the same nodes. They must not
+use each other's *state*. A hostPath that holds only state needs no edit here, because
 `lab.shippers.fixes.copies` renames that volume.
 """
 
@@ -43,25 +43,26 @@ def _is_shared(config: ShipperConfig, path: str) -> bool:
     if not path or not container.node_path(path):
         return False
 
-    mounted_folder = container.node_path(container.mount_of(path).path)
-    if mounted_folder is None:
+    mount_on_node = container.node_path(container.mount_of(path).path)
+    if mount_on_node is None:
         return False
-    private_folders = state_on_node(container, config.settings)
-    return not any(is_within(mounted_folder, folder) for folder in private_folders)
+    own_node_folders = state_on_node(container, config.settings)
+    return not any(is_within(mount_on_node, folder) for folder in own_node_folders)
 
 
-def _move_to_subfolder(
+def _subfolder_edits(
     config: ShipperConfig, folder: Setting, suffix: str, default: str = ""
 ) -> list[ConfigEdit]:
     if not _is_shared(config, folder.state_path() or default):
         return []
-    # With a subfolder, the old folder is still created, so other files in it keep their place.
+    # Unlike a renamed folder, a subfolder still creates the old one, in which the config may keep
+    # other files. The path is extended as it is written, so that its variables stay.
     return folder.set(posixpath.join(str(folder.value or default), suffix))
 
 
 def _fluent_bit_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     pipeline = read_pipeline(config)
-    yield from _move_to_subfolder(config, pipeline.service["storage.path"], suffix)
+    yield from _subfolder_edits(config, pipeline.service["storage.path"], suffix)
 
     for source in pipeline.inputs:
         database = source["db"]
@@ -75,8 +76,8 @@ def _collector_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]
         if type_of(name) != "file_storage":
             continue
         default = storage_folder(extension)
-        edits = _move_to_subfolder(config, extension["directory"], suffix, default)
-        edits += _move_to_subfolder(config, extension["compaction"]["directory"], suffix)
+        edits = _subfolder_edits(config, extension["directory"], suffix, default)
+        edits += _subfolder_edits(config, extension["compaction"]["directory"], suffix)
         if edits and not extension["create_directory"].flag():
             edits += extension["create_directory"].set(True)
         yield from edits
@@ -99,4 +100,4 @@ def _filebeat_edits(config: ShipperConfig, suffix: str) -> Iterator[ConfigEdit]:
     folders = [root["filebeat"]["registry"]["path"], *(queue["disk"]["path"] for queue in queues)]
     for folder in folders:
         if folder.text().startswith("/"):  # A relative path has moved with the data folder.
-            yield from _move_to_subfolder(config, folder, suffix)
+            yield from _subfolder_edits(config, folder, suffix)

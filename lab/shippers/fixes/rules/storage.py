@@ -21,9 +21,12 @@ from lab.shippers.fixes.rules.node_folder import private_node_folder
 from lab.shippers.fixes.rules.scope import EditScope
 
 DISK_BUFFER_BYTES = 1_000_000_000
-"""Chosen: this lasts 2.5 hours at 100 KB a second, and is a small part of a node's disk."""
+"""This lasts 2.5 hours at 100 KB a second, and is a small part of a node's disk."""
 DISK_BUFFER_BYTES_MIN = 250_000_000
 """The lab suggests raising a smaller limit. The scenario `backlog` needs about 100 MB."""
+_EMPTY_DIR_GI_MIN = 2
+_FILE_BYTES_PER_CONTENT_BYTE = 2
+"""A buffer's files are larger than its content, and a pod that overfills an emptyDir is evicted."""
 _FOLDER_TYPES = (None, "", "Directory", "DirectoryOrCreate")  # A hostPath's type is optional.
 
 
@@ -83,7 +86,7 @@ def choose_storage(scope: EditScope, *, buffers_bytes: float = DISK_BUFFER_BYTES
         return _new_host_path(config)
     if "root" in scope.allowed:
         return _with_root_user(_new_host_path(config))
-    return _new_empty_dir(config, buffers_bytes, "only root can write to a new hostPath")
+    return _new_empty_dir(config, buffers_bytes, "because only root can write to a new hostPath")
 
 
 def storage_as_root(scope: EditScope) -> Storage:
@@ -92,12 +95,16 @@ def storage_as_root(scope: EditScope) -> Storage:
 
 
 def _why_not_on_node(scope: EditScope) -> str | None:
-    """Return the words after "because" if new state must not be on the node."""
-    update = section(scope.config.container.workload, "spec", "updateStrategy", "rollingUpdate")
-    surge = update.get("maxSurge") or 0
-    if str(surge).removesuffix("%") != "0":
-        return "with `maxSurge` the old and the new pod would open the same files on the node"
-    return "of --empty-dir" if scope.empty_dir else None
+    if _has_surge(scope.config.container.workload):
+        return (
+            "because with `maxSurge` the old and the new pod would open the same files on the node"
+        )
+    return "because of --empty-dir" if scope.empty_dir else None
+
+
+def _has_surge(daemon_set: Object) -> bool:
+    surge = section(daemon_set, "spec", "updateStrategy", "rollingUpdate").get("maxSurge") or 0
+    return str(surge).removesuffix("%") != "0"
 
 
 def _runs_as_root(config: ShipperConfig) -> bool:
@@ -122,8 +129,11 @@ def _security_context(container: Container) -> Object:
 
 
 def _reusable_folder(config: ShipperConfig) -> str | None:
-    """Return a mounted folder of the node to which the shipper is known to be able to write."""
-    folders = _private_node_folders(config)
+    """Return the path in the container of a folder of the node that the shipper can write to.
+
+    The lab knows that it can if it already keeps state there, or if it runs as root.
+    """
+    folders = _private_mount_paths(config)
     state_paths = [*config.settings.state_folders, *config.settings.state_files]
     for folder in folders:
         if any(is_within(path, folder) for path in state_paths):
@@ -131,14 +141,16 @@ def _reusable_folder(config: ShipperConfig) -> str | None:
     return folders[0] if folders and _runs_as_root(config) else None
 
 
-def _private_node_folders(config: ShipperConfig) -> list[str]:
+def _private_mount_paths(config: ShipperConfig) -> list[str]:
     """Return the writable mounts of the node that hold neither logs nor the node's own files."""
     container = config.container
-    private_paths = state_on_node(container, Settings(state_folders=config.settings.state_folders))
+    private_node_paths = state_on_node(
+        container, Settings(state_folders=config.settings.state_folders)
+    )
 
     folders = []
     for mount in container.mounts():
-        if container.node_path(mount.path) not in private_paths or mount.entry.get("readOnly"):
+        if container.node_path(mount.path) not in private_node_paths or mount.entry.get("readOnly"):
             continue
         holds_logs = any(is_within(pattern, mount.path) for pattern in config.settings.log_patterns)
         if mount.volume["hostPath"].get("type") in _FOLDER_TYPES and not holds_logs:
@@ -147,10 +159,11 @@ def _private_node_folders(config: ShipperConfig) -> list[str]:
 
 
 def _existing_folder(container: Container, folder: str) -> Storage:
-    if container.draft.kind != "config":
+    is_bare_config = container.draft.kind == "config"
+    if not is_bare_config:
         return Storage(container, folder)
 
-    # For a config file alone, the pod is the lab's. The user's own may lack this mount.
+    # For a config without manifests, the lab makes up a pod. The real one may lack this mount.
     note = (
         f"Mount a folder of the node at {folder}, which the shipper's user can write to, "
         "and which no other release uses."
@@ -159,13 +172,10 @@ def _existing_folder(container: Container, folder: str) -> Storage:
 
 
 def _new_empty_dir(config: ShipperConfig, buffers_bytes: float, reason: str) -> Storage:
-    # The kubelet evicts a pod whose emptyDir exceeds its limit, and a buffer's files are larger
-    # than its content.
-    size_gi = max(math.ceil(2 * buffers_bytes / 1e9), 2)
+    size_gb = math.ceil(_FILE_BYTES_PER_CONTENT_BYTE * buffers_bytes / 1e9)
+    size_gi = max(size_gb, _EMPTY_DIR_GI_MIN)  # A Gi is a little more than a GB.
     volume = _new_volume(config, {"emptyDir": {"sizeLimit": f"{size_gi}Gi"}})
-    note = (
-        f"The state is in an emptyDir, which outlasts a crash but not an update, because {reason}."
-    )
+    note = f"The state is in an emptyDir, which outlasts a crash but not an update, {reason}."
     return Storage(
         config.container, volume.mount_path, is_on_node=False, edits=(volume,), note=note
     )

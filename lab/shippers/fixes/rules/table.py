@@ -17,8 +17,8 @@ from dataclasses import replace
 from lab.logs.formats.table import FORMATS
 from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.shippers.fixes.config import ShipperConfig
-from lab.shippers.fixes.edit_lines import edit_lines
-from lab.shippers.fixes.edits import Choice, Edit, Fix, edits_of, only_config_edits
+from lab.shippers.fixes.edit_lines import describe_edit
+from lab.shippers.fixes.edits import Choice, Fix, edits_of, only_config_edits
 from lab.shippers.fixes.rules import filebeat, fluent_bit, otel_collector
 from lab.shippers.fixes.rules.scope import EditScope
 from lab.shippers.fixes.versions import describe_version, version_needed
@@ -38,11 +38,18 @@ def find_fixes(
     empty_dir: bool = False,
     user_lines: Sequence[str] | None = None,
 ) -> list[Fix]:
-    """Return the fixes that a deployment lacks. `EditScope` describes the arguments.
+    """Return the fixes that a deployment lacks.
 
     Any subset of the allowed fixes gives a valid config, but they must be applied in this order,
     because a later fix may raise an earlier one's limit. The list also has the fixes that need a
     choice which is not allowed, and fixes without edits for losses that no setting prevents.
+
+    Args:
+        config: the shipper.
+        allowed: the costs that the user accepts.
+        writers: the test's pods. Only the parts of the config that their logs pass are edited.
+        empty_dir: whether new state goes into an `emptyDir` volume, and not onto the node.
+        user_lines: what the user wrote around a vendor's chart, or None if the user wrote all.
     """
     if config.program not in RULES:
         return []
@@ -58,43 +65,36 @@ def _fixes_with_marked_limits(scope: EditScope) -> list[Fix]:
     """
     rules = RULES[scope.config.program]
     other_choices = [choice for choice in scope.allowed if choice != "change-limits"]
-    keeping = {fix.name: fix for fix in rules(replace(scope, allowed=other_choices))}
-    changing = rules(replace(scope, allowed=[*other_choices, "change-limits"]))
+    cautious_fixes = {fix.name: fix for fix in rules(replace(scope, allowed=other_choices))}
 
-    if "change-limits" in scope.allowed:
-        return [_marked(fix) if _limit_edits(fix, keeping) else fix for fix in changing]
+    is_allowed = "change-limits" in scope.allowed
+    fixes = [] if is_allowed else list(cautious_fixes.values())
+    for fix in rules(replace(scope, allowed=[*other_choices, "change-limits"])):
+        cautious_fix = cautious_fixes.get(fix.name)
+        cautious_edits = cautious_fix.edits if cautious_fix else ()
+        limit_edits = tuple(edit for edit in fix.edits if edit not in cautious_edits)
+        marked_fix = replace(fix, choices=(*fix.choices, "change-limits"))
 
-    fixes = list(keeping.values())
-    for fix in changing:
-        edits = _limit_edits(fix, keeping)
-        if edits and fix.name in keeping:
-            fixes.append(replace(_marked(fix), name=f"{fix.name}-limits", edits=edits, note=""))
-        elif edits:
-            fixes.append(_marked(fix))
+        if is_allowed:
+            fixes.append(marked_fix if limit_edits else fix)
+        elif limit_edits and cautious_fix:
+            fixes.append(replace(marked_fix, name=f"{fix.name}-limits", edits=limit_edits, note=""))
+        elif limit_edits:
+            fixes.append(marked_fix)
     return fixes
-
-
-def _limit_edits(fix: Fix, keeping: Mapping[str, Fix]) -> tuple[Edit, ...]:
-    """Return the edits of a fix that are missing from the run that keeps the user's limits."""
-    common_edits = keeping[fix.name].edits if fix.name in keeping else ()
-    return tuple(edit for edit in fix.edits if edit not in common_edits)
-
-
-def _marked(fix: Fix) -> Fix:
-    return replace(fix, choices=(*fix.choices, "change-limits"))
 
 
 def _with_untested_edits(scope: EditScope, fixes: list[Fix]) -> Iterator[Fix]:
     """Add to each fix a description of what it would also change for the logs of other pods."""
     rules = RULES[scope.config.program]
-    for_all_pods = {fix.name: fix for fix in rules(replace(scope, namespace=None))}
+    edits_for_all_pods = {fix.name: fix.edits for fix in rules(replace(scope, namespace=None))}
     tested = {(edit.file, edit.path) for edit in only_config_edits(edits_of(fixes))}
 
     for fix in fixes:
         untested = list(fix.untested)
-        for edit in only_config_edits(for_all_pods.get(fix.name, fix).edits):
+        for edit in only_config_edits(edits_for_all_pods.get(fix.name, ())):
             if (edit.file, edit.path) not in tested:
-                untested += edit_lines(scope.config, edit)
+                untested += describe_edit(scope.config, edit)
         yield replace(fix, untested=tuple(untested))
 
 

@@ -60,41 +60,51 @@ def _add_prefix(topic: Setting, prefix: str, default: str = "") -> list[ConfigEd
 
 
 def _fluent_bit_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
-    """Prefix each listed topic. A `topic_key` then matches none, so Fluent Bit uses the first."""
+    """Prefix each listed topic.
+
+    A record's `topic_key` then matches none of them, so all lines go to the first. That is enough
+    to tell the copies apart.
+    """
     for output in read_pipeline(config).outputs:
         if plugin_of(output) != "kafka":
             continue
         if output["topic_key"].exists and output["dynamic_topic"].flag():
             raise _topic_from_record(config, "dynamic_topic")
 
-        # `${TOPIC}` becomes `PREFIX${TOPIC}`. If it holds several topics, each needs the prefix,
-        # so the variable is replaced by its value.
-        topics = output["topics"]
-        written = ",".join(str(entry.value) for entry in topics)
-        expanded = ",".join(topics.texts("topic"))
-        names = written if written.count(",") == expanded.count(",") else expanded
+        prefixed = [prefix + name for name in _topic_names(output["topics"])]
+        yield from output["topics"].set(",".join(prefixed))
 
-        names = names or _FLUENT_BIT_DEFAULT_TOPIC
-        prefixed = [prefix + name.strip() for name in names.split(",")]
-        yield from topics.set(",".join(prefixed))
+
+def _topic_names(topics: Setting) -> list[str]:
+    """Return Fluent Bit's topics as written, such as `${TOPIC}`, or else expanded.
+
+    A variable that holds several topics, such as `a,b`, is expanded, because each needs the prefix.
+    """
+    written = ",".join(str(entry.value) for entry in topics).split(",")
+    expanded = ",".join(topics.texts(role="topic")).split(",")
+    names = written if len(written) == len(expanded) else expanded
+    return [_FLUENT_BIT_DEFAULT_TOPIC] if names == [""] else [name.strip() for name in names]
 
 
 def _collector_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
     for pipeline_name, pipeline in config.root["service"]["pipelines"].children.items():
         signal = type_of(pipeline_name)
         for name in pipeline["exporters"].texts():
-            if type_of(name) != "kafka":
-                continue
-            exporter = config.root["exporters"][name]
-            if exporter["topic_from_attribute"].text():
-                raise _topic_from_record(config, "topic_from_attribute")
-            if exporter[signal]["topic_from_metadata_key"].text():
-                raise _topic_from_record(config, "topic_from_metadata_key")
+            if type_of(name) == "kafka":
+                topic = _collector_topic(config, config.root["exporters"][name], signal)
+                yield from _add_prefix(topic, prefix, _COLLECTOR_DEFAULT_TOPICS.get(signal, ""))
 
-            topic = exporter[signal]["topic"]
-            if not topic.exists and exporter["topic"].exists:
-                topic = exporter["topic"]
-            yield from _add_prefix(topic, prefix, _COLLECTOR_DEFAULT_TOPICS.get(signal, ""))
+
+def _collector_topic(config: ShipperConfig, exporter: Setting, signal: str) -> Setting:
+    """Return the setting that names a signal's topic: `logs.topic`, or else the general `topic`."""
+    if exporter["topic_from_attribute"].text():
+        raise _topic_from_record(config, "topic_from_attribute")
+    if exporter[signal]["topic_from_metadata_key"].text():
+        raise _topic_from_record(config, "topic_from_metadata_key")
+
+    if exporter["topic"].exists and not exporter[signal]["topic"].exists:
+        return exporter["topic"]
+    return exporter[signal]["topic"]
 
 
 def _filebeat_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
@@ -105,8 +115,14 @@ def _filebeat_edits(config: ShipperConfig, prefix: str) -> Iterator[ConfigEdit]:
     for output in enabled_outputs(config.root, "kafka"):
         yield from _add_prefix(output["topic"], prefix)
         for rule in output["topics"]:
-            # With mappings, a rule's `topic` is only the key to look up.
-            mapped = [entry for entry in rule["mappings"].walk() if isinstance(entry.value, str)]
-            for topic in mapped or [rule["topic"]]:
+            for topic in _topics_of_rule(rule):
                 yield from _add_prefix(topic, prefix)
-            yield from _add_prefix(rule["default"], prefix)
+
+
+def _topics_of_rule(rule: Setting) -> list[Setting]:
+    """Return the settings of a rule that name topics. With mappings, `topic` is only their key.
+
+    For example: `{topic: "%{[level]}", mappings: {error: alerts}, default: logs}`.
+    """
+    mapped = [entry for entry in rule["mappings"].walk() if isinstance(entry.value, str)]
+    return [*(mapped or [rule["topic"]]), rule["default"]]

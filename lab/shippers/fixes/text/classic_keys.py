@@ -8,7 +8,7 @@ A key may have several lines, which are treated as a list. Appending "b" to `Add
 """
 
 import re
-from collections import Counter
+import statistics
 from dataclasses import dataclass
 from typing import Any
 
@@ -32,7 +32,11 @@ _USE_YAML = "convert the config to YAML"
 
 @dataclass(frozen=True, slots=True, repr=False)
 class ClassicEdit:
-    """Holds an edit, with the path that the setting would have in the config's YAML form."""
+    """Holds an edit, with the path that the setting would have in the config's YAML form.
+
+    "set" replaces a key's values, and "remove" deletes the key. "append" adds one value if the key
+    lacks it, and "drop" deletes one.
+    """
 
     action: Action
     path: KeyPath
@@ -62,31 +66,37 @@ def edit_key(
     else:
         values = _edit_one_value(old_texts, key_path[1], edit)
 
-    # The lines may be the branches of a template, and the editor cannot know which is rendered.
-    if len(values) == 1 and edit.action == "set" and any(line.is_conditional for line in settings):
-        values *= len(settings)
+    # In a Helm template, `{{ if }} Flush 1 {{ else }} Flush 5 {{ end }}` has one key on two lines.
+    # Either may be rendered, so the new value goes into every branch.
+    has_branches = any(setting.is_conditional for setting in settings)
+    if has_branches and edit.action == "set" and len(values) == 1:
+        values = [values[0] for _ in settings]
 
-    has_only_scalars = not any(isinstance(item, dict | list | None) for item in values)
-    if not has_only_scalars or not _VALID_KEY.fullmatch(key):
-        cause = "Fluent Bit's classic syntax has only keys with plain values"
-        raise cannot_change(edit.path, cause, _USE_YAML)
-    new_texts = [_text_for(item, old_texts, edit.path) for item in values]
-
+    _check_plain(key, values, edit.path)
+    new_texts = [_text_for(value, old_texts, edit.path) for value in values]
     if settings:
         return _rewrite_key(lines, settings, new_texts)
     return _add_key(lines, sections[-1], key, new_texts)
 
 
-def _edit_all_values(old_texts: list[str], edit: ClassicEdit) -> list[Any]:
-    if edit.action == "set":
-        return list(edit.value) if isinstance(edit.value, list) else [edit.value]
-    if edit.action == "remove":
-        return []
-    if edit.action == "drop":
-        return [text for text in old_texts if not reads_as(text, edit.value)]
+def _check_plain(key: str, values: list[Any], path: KeyPath) -> None:
+    has_only_scalars = not any(isinstance(value, dict | list | None) for value in values)
+    if not has_only_scalars or not _VALID_KEY.fullmatch(key):
+        cause = "Fluent Bit's classic syntax has only keys with plain values"
+        raise cannot_change(path, cause, _USE_YAML)
 
-    is_listed = any(reads_as(text, edit.value) for text in old_texts)
-    return old_texts if is_listed else [*old_texts, edit.value]
+
+def _edit_all_values(old_texts: list[str], edit: ClassicEdit) -> list[Any]:
+    match edit.action:
+        case "set":
+            return list(edit.value) if isinstance(edit.value, list) else [edit.value]
+        case "remove":
+            return []
+        case "append":
+            is_present = any(reads_as(text, edit.value) for text in old_texts)
+            return old_texts if is_present else [*old_texts, edit.value]
+        case "drop":
+            return [text for text in old_texts if not reads_as(text, edit.value)]
 
 
 def _edit_one_value(old_texts: list[str], index: str | int, edit: ClassicEdit) -> list[Any]:
@@ -112,27 +122,34 @@ def _text_for(value: Any, old_texts: list[str], path: KeyPath) -> str:
 
 
 def _rewrite_key(lines: list[str], settings: list[SettingLine], new_texts: list[str]) -> list[str]:
-    """Change, add and delete the lines of an existing key until they have the new texts."""
-    # What takes the place of each old line: nothing, one line, or several.
-    replacements = {setting.line_index: [lines[setting.line_index]] for setting in settings}
+    """Change, add and delete the lines of an existing key until they have the new texts.
 
-    for change in changed_ranges([setting.value for setting in settings], new_texts):
+    From `a b c` to `a x`, the line of `a` stays, that of `b` gets `x`, and that of `c` is deleted.
+    """
+    lines = list(lines)
+    changes = changed_ranges([setting.value for setting in settings], new_texts)
+    for change in reversed(changes):  # Working upwards keeps the earlier lines' indexes valid.
         replaced = settings[change.old]
         texts = new_texts[change.new]
+        _insert_lines(lines, settings, change.old.stop, texts[len(replaced) :])
+        for setting in reversed(replaced[len(texts) :]):
+            del lines[setting.line_index]
         for setting, text in zip(replaced, texts, strict=False):
-            replacements[setting.line_index] = [setting.prefix + text + setting.trailing]
-        for setting in replaced[len(texts) :]:
-            replacements[setting.line_index] = []
+            lines[setting.line_index] = setting.prefix + text + setting.trailing
+    return lines
 
-        added_texts = texts[len(replaced) :]
-        if change.old.stop > 0:
-            previous = settings[change.old.stop - 1]
-            replacements[previous.line_index] += [previous.prefix + text for text in added_texts]
-        else:
-            first = settings[0]
-            replacements[first.line_index][:0] = [first.prefix + text for text in added_texts]
 
-    return [new for index, old in enumerate(lines) for new in replacements.get(index, [old])]
+def _insert_lines(
+    lines: list[str], settings: list[SettingLine], settings_above: int, texts: list[str]
+) -> None:
+    """Insert a line for each text, below the given number of a key's settings."""
+    if settings_above:
+        neighbour = settings[settings_above - 1]
+        index = neighbour.line_index + 1
+    else:
+        neighbour = settings[0]
+        index = neighbour.line_index
+    lines[index:index] = [neighbour.prefix + text for text in texts]
 
 
 def _add_key(lines: list[str], section: Section, key: str, texts: list[str]) -> list[str]:
@@ -148,15 +165,19 @@ def _add_key(lines: list[str], section: Section, key: str, texts: list[str]) -> 
 def _aligned_prefix(lines: list[str], section: Section, key: str) -> str:
     """Return a new key with its spacing, so that its value lines up with the existing ones."""
     neighbours = section.settings
-    if not neighbours:
+    if not neighbours:  # An empty section follows the first one that has settings.
         neighbours = next((other.settings for other in read_sections(lines) if other.settings), [])
     if not neighbours:
         return f"{section.indent}    {key} "
 
     indent = neighbours[0].indent
-    if "\t" in neighbours[-1].gap:
-        return indent + key + neighbours[-1].gap
+    last_gap = neighbours[-1].gap
+    if "\t" in last_gap:  # Tabs have no known width, so copy them from the last setting.
+        return indent + key + last_gap
+    return indent + f"{key} ".ljust(_usual_key_width(neighbours))
 
-    widths = Counter(len(line.key + line.gap) for line in neighbours if len(line.gap) > 1)
-    usual_width = widths.most_common(1)[0][0] if widths else 0
-    return indent + f"{key} ".ljust(usual_width)
+
+def _usual_key_width(settings: list[SettingLine]) -> int:
+    """Return the most common width of a padded key. A single space after a key is no padding."""
+    widths = [len(setting.key + setting.gap) for setting in settings if len(setting.gap) > 1]
+    return statistics.mode(widths) if widths else 0

@@ -19,9 +19,16 @@ PIPELINE_KINDS = ("input", "filter", "output")
 
 _HEADER = re.compile(r"(?P<indent>\s*)\[(?P<kind>\w+)\]\s*(?:#.*)?")
 _SETTING = re.compile(
-    r"(?P<indent>\s*)(?P<key>(?:\{\{.*?\}\}|\S)+)(?P<gap>\s*)(?P<value>.*?)(?P<trailing>\s*)"
+    r"""
+    (?P<indent>\s*)
+    (?P<key>(?:\{\{.*?\}\}|\S)+)  # It ends at the first space outside a template's {{ ... }}.
+    (?P<gap>\s*)
+    (?P<value>.*?)
+    (?P<trailing>\s*)
+    """,
+    re.VERBOSE,
 )
-"""A key ends at the first space, unless that space is inside a template's `{{ ... }}`."""
+"""The groups are named like the fields of `SettingLine`, which they fill."""
 BLOCK_KEYWORD = re.compile(r"\{\{-?\s*(if|range|with|define|block|end)\b")
 _BOOLEAN_WORDS = {True: ("on", "true", "yes"), False: ("off", "false", "no")}
 """Fluent Bit accepts all these words. The lab writes the first of each group."""
@@ -67,20 +74,6 @@ class _Statement:
     line_index: int
     template_depth: int
     text: str
-
-
-def scalar_text(value: Any) -> str:
-    """Return a scalar as a config of Fluent Bit spells it, such as "on" for True."""
-    if isinstance(value, bool):
-        return _BOOLEAN_WORDS[value][0]
-    return str(value)
-
-
-def reads_as(text: str, value: Any) -> bool:
-    """Return whether Fluent Bit reads a setting's text as this scalar, such as "Yes" as True."""
-    if isinstance(value, bool):
-        return text.lower() in _BOOLEAN_WORDS[value]
-    return text == str(value)
 
 
 def is_classic(text: str) -> bool:
@@ -158,7 +151,11 @@ def merged_settings(sections: list[Section]) -> dict[str, Any]:
 
 
 def _statements(lines: list[str]) -> Iterator[_Statement]:
-    """Yield each line that is not empty, not a comment, and not a template's own `{{ ... }}`."""
+    """Yield each line that is not empty, not a comment, and not a template's *action*.
+
+    An action is a `{{ ... }}`, which may span lines. A line that starts with one is skipped as a
+    whole, even if a setting follows.
+    """
     depth = 0
     is_inside_action = False
     for index, line in enumerate(lines):
@@ -182,3 +179,17 @@ def block_depth_change(line: str) -> int:
     closed = keywords.count("end")
     opened = len(keywords) - closed
     return opened - closed
+
+
+def scalar_text(value: Any) -> str:
+    """Return a scalar as a config of Fluent Bit spells it, such as "on" for True."""
+    if isinstance(value, bool):
+        return _BOOLEAN_WORDS[value][0]
+    return str(value)
+
+
+def reads_as(text: str, value: Any) -> bool:
+    """Return whether Fluent Bit reads a setting's text as this scalar, such as "Yes" as True."""
+    if isinstance(value, bool):
+        return text.lower() in _BOOLEAN_WORDS[value]
+    return text == str(value)

@@ -24,9 +24,15 @@ from lab.shippers.fixes.text.classic_sections import (
 from lab.shippers.fixes.text.line_ends import restore_line_ends, to_unix
 from lab.shippers.fixes.text.trees import Action, cannot_change, plain_copy
 
+_NO_TOP_LEVEL_SECTIONS = ("inputs", "filters", "outputs", "includes")
+"""The first three belong below `pipeline`, and `@INCLUDE` is not a section."""
+
 
 def edit_classic(text: str, action: Action, path: KeyPath, value: Any = None) -> str:
-    """Return the text after an edit. `ConfigEdit` describes the actions.
+    """Return the text after an edit.
+
+    "set" writes a key or a section, and "remove" deletes it. "append" adds one more value of a key,
+    or one more section of a kind, and "drop" deletes one that equals `value`.
 
     Raises:
         Refused: the section does not exist, or the classic syntax cannot express the value.
@@ -46,48 +52,52 @@ def edit_classic(text: str, action: Action, path: KeyPath, value: Any = None) ->
 def _edit_lines(lines: list[str], edit: ClassicEdit) -> list[str]:
     kind, rest = _split_off_kind(edit.path)
     sections = [section for section in read_sections(lines) if section.kind == kind]
-    match rest:
-        case ():
-            return _edit_section_list(lines, sections, edit)
-        case (int(index),) | (int(index), str()) | (int(index), str(), _):
-            key_path = rest[1:]
-        case _:
-            raise edit.no_such_setting()
+    if not rest:
+        return _edit_section_list(lines, sections, edit)
+
+    # The rest is `(0,)` for a section, `(0, "Add")` for a key, or `(0, "Add", 1)` for one line.
+    index = rest[0]
+    key_path = rest[1:]
+    is_key_path_valid = not key_path or (isinstance(key_path[0], str) and len(key_path) <= 2)
+    if not isinstance(index, int) or not is_key_path_valid:
+        raise edit.no_such_setting()
 
     is_service = kind == "service"  # Fluent Bit merges all [SERVICE] sections.
     targets = sections if is_service else sections[index : index + 1]
-    if not targets:
-        if edit.action in ("remove", "drop"):
-            return lines
-        adds_next_section = index == len(sections) and not key_path
-        if is_service or adds_next_section:
-            return _edit_lines(_with_empty_section(lines, kind), edit)
-        cause = f"the file has no [{kind.upper()}] section number {index + 1}"
-        raise cannot_change(edit.path, cause)
+    if targets:
+        return _edit_sections(lines, targets, key_path, edit)
 
+    if edit.action in ("remove", "drop"):
+        return lines
+    adds_next_section = index == len(sections) and not key_path
+    if is_service or adds_next_section:
+        return _edit_lines(_with_empty_section(lines, kind), edit)
+    raise cannot_change(edit.path, f"the file has no [{kind.upper()}] section number {index + 1}")
+
+
+def _edit_sections(
+    lines: list[str], sections: list[Section], key_path: KeyPath, edit: ClassicEdit
+) -> list[str]:
     if key_path:
-        return edit_key(lines, targets, key_path, edit)
+        return edit_key(lines, sections, key_path, edit)
     if edit.action == "remove":
-        return _without_sections(lines, targets)
-    return _replace_settings(lines, targets, edit)
+        return _without_sections(lines, sections)
+    return _replace_settings(lines, sections, edit)
 
 
 def _split_off_kind(path: KeyPath) -> tuple[str, KeyPath]:
     """Split `("pipeline", "inputs", 0, "db")` into a section's kind, "input", and `(0, "db")`."""
     match [str(key).lower() for key in path]:
-        case ["service", *_]:
+        case ["service", *_]:  # YAML has one service, which counts as the first of its kind.
             return "service", (0, *path[1:])
         case ["pipeline", "inputs" | "filters" | "outputs" as plural, *_]:
             return plural.removesuffix("s"), path[2:]
-        case ["inputs" | "filters" | "outputs" | "includes", *_]:
-            pass  # The first three belong below `pipeline`, and `@INCLUDE` is not a section.
-        case [plural, *_] if plural.endswith("s"):
-            return plural.removesuffix("s"), path[1:]
+        case [plural, *_] if plural.endswith("s") and plural not in _NO_TOP_LEVEL_SECTIONS:
+            return plural.removesuffix("s"), path[1:]  # For example, "parsers" gives [PARSER].
     raise cannot_change(path, "Fluent Bit's classic syntax has no such section")
 
 
 def _edit_section_list(lines: list[str], sections: list[Section], edit: ClassicEdit) -> list[str]:
-    """Append or drop a whole section, whose settings are the edit's value."""
     if edit.action not in ("append", "drop") or not isinstance(edit.value, dict):
         raise edit.no_such_setting()
 
@@ -96,7 +106,8 @@ def _edit_section_list(lines: list[str], sections: list[Section], edit: ClassicE
         return _without_sections(lines, equal_sections)
     if equal_sections:
         return lines
-    return _edit_lines(lines, ClassicEdit("set", (*edit.path, len(sections)), edit.value))
+    new_section_path = (*edit.path, len(sections))  # Setting the next index adds a section.
+    return _edit_lines(lines, ClassicEdit("set", new_section_path, edit.value))
 
 
 def _has_exactly(section: Section, settings: dict[str, Any]) -> bool:

@@ -32,11 +32,15 @@ def restore_line_ends(original: str, edited: str) -> str:
     usual_end = "\r\n" if windows_count > unix_count else "\n"
     if windows_count == 0 or unix_count == 0:
         return mark + edited.replace("\n", usual_end)
+    return mark + _restore_mixed_ends(original.removeprefix(mark), edited, usual_end)
 
-    # Start from the original's complete lines, with their ends, and replace those that changed.
-    lines = re.findall(r"[^\n]*\n", original.removeprefix(mark))
+
+def _restore_mixed_ends(original: str, edited: str, usual_end: str) -> str:
+    lines_with_ends = re.findall(r"[^\n]*\n", original)
     *old_lines, _ = to_unix(original).split("\n")
     *new_lines, unterminated_line = edited.split("\n")
+
+    # Each change is a pair of slices. Going backwards keeps the earlier slices valid.
     for change in reversed(changed_ranges(old_lines, new_lines)):
-        lines[change.old] = [line + usual_end for line in new_lines[change.new]]
-    return mark + "".join(lines) + unterminated_line
+        lines_with_ends[change.old] = [line + usual_end for line in new_lines[change.new]]
+    return "".join(lines_with_ends) + unterminated_line

@@ -33,8 +33,8 @@ class ChangedRange:
 def steps_between(old: Any, new: Any, path: KeyPath = ()) -> Iterator[TreeStep]:
     """Yield the steps that turn one tree into another, and leave their common parts alone.
 
-    From `{"a": 1, "b": [2]}` to `{"b": [2, 3]}`, they are `insert b[1] 3` and `remove a`. An empty
-    mapping or list is replaced as a whole.
+    From `{"a": 1, "b": [2]}` to `{"b": [2, 3]}`, they are `insert b[1] 3` and `remove a`. If the
+    old mapping or list is empty, it is replaced as a whole, since it has no layout to keep.
     """
     if isinstance(old, dict) and isinstance(new, dict) and old:
         yield from _mapping_steps(old, new, path)
@@ -59,20 +59,22 @@ def _mapping_steps(old: dict[str, Any], new: dict[str, Any], path: KeyPath) -> I
 def _list_steps(old: list[Any], new: list[Any], path: KeyPath) -> Iterator[TreeStep]:
     if len(old) == len(new):
         changes = [ChangedRange(old=slice(0, len(old)), new=slice(0, len(new)))]
-    else:
+    else:  # The matcher needs items that can be hashed, so it gets them as texts.
         changes = changed_ranges([repr(item) for item in old], [repr(item) for item in new])
 
     # Going backwards keeps the indexes of the earlier items valid.
     for change in reversed(changes):
-        old_indexes = range(len(old))[change.old]
+        old_indexes = range(change.old.start, change.old.stop)
         new_items = new[change.new]
+        paired_count = min(len(old_indexes), len(new_items))
+        added_items = new_items[paired_count:]
+        removed_indexes = old_indexes[paired_count:]
+
         for index, item in zip(old_indexes, new_items, strict=False):
             yield from steps_between(old[index], item, (*path, index))
-
-        extra_items = new_items[len(old_indexes) :]
-        for index, item in enumerate(extra_items, start=change.old.stop):
+        for index, item in enumerate(added_items, start=change.old.stop):
             yield TreeStep("insert", (*path, index), item)
-        for index in reversed(old_indexes[len(new_items) :]):
+        for index in reversed(removed_indexes):
             yield TreeStep("remove", (*path, index))
 
 

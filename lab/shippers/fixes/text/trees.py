@@ -10,6 +10,7 @@ from lab.core.errors import Refused
 from lab.logs.formats.tree import KeyPath
 
 Action = Literal["set", "remove", "append", "drop"]
+"""`set` and `remove` concern the key at a path, and `append` and `drop` an item of its list."""
 
 
 def dotted(path: KeyPath) -> str:
@@ -25,7 +26,7 @@ def cannot_change(path: KeyPath, cause: str, advice: str = "make this change by 
 
 
 def plain_copy(value: Any) -> Any:
-    """Return a copy that consists only of dicts, lists and built-in scalars."""
+    """Return a copy that consists only of dicts, lists and built-in scalars, without subclasses."""
     if isinstance(value, Mapping):
         return {str(key): plain_copy(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -66,6 +67,7 @@ def edit_tree(tree: Any, action: Action, path: KeyPath, value: Any = None) -> An
         set 2       {"a": 2}
         remove      {}
         append 2    {"a": [1, 2]}
+        append 1    {"a": [1]}
         drop 1      {"a": []}
 
     Raises:
@@ -100,19 +102,22 @@ def _without_key(tree: Any, path: KeyPath) -> Any:
     return _with_value(tree, path[:-1], new_parent)
 
 
-def _with_value(tree: Any, path: KeyPath, value: Any, depth: int = 0) -> Any:
-    """Return a tree with the value at `path[depth:]`, creating the parents that are missing."""
+def _with_value(subtree: Any, path: KeyPath, value: Any, depth: int = 0) -> Any:
+    """Return the part of a tree at `path[:depth]`, with the value at the rest of the path.
+
+    Missing parents are created, and the index just past the end of a list appends to it.
+    """
     if depth == len(path):
         return value
     key = path[depth]
-    child = _with_value(value_at(tree, (key,)), path, value, depth + 1)
+    child = _with_value(value_at(subtree, (key,)), path, value, depth + 1)
 
     if isinstance(key, str):
-        if not isinstance(tree, dict | None):
+        if not isinstance(subtree, dict | None):
             raise cannot_change(path, f"the value that should hold `{key}` is not a mapping")
-        return {**(tree or {}), key: child}
+        return {**(subtree or {}), key: child}
 
-    items = [] if tree is None else tree
+    items = [] if subtree is None else subtree
     if not isinstance(items, list) or not 0 <= key <= len(items):
         raise cannot_change(path, f"there is no list with an item at index {key}")
     return [*items[:key], child, *items[key + 1 :]]

@@ -26,8 +26,8 @@ BLOCK_HEADER = re.compile(r"[|>][-+1-9]*")
 _Loader = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 _SPACE_AND_COMMENTS = re.compile(r"(?:\s|#.*)*+")
 _PROPERTY = r"[&!][^\s,\[\]{}]*+"  # Such as `&defaults` or `!!str`.
-# Debian 12's Python 3.11.2 keeps the text of a failed last repetition of `(?:...)*+`, so this
-# pattern uses an atomic group.
+# This matches ` &name !!map`. Debian 12's Python 3.11.2 keeps the text of a partly matched last
+# repetition of `(?:...)*+`, so it uses an atomic group. A space or a comment cannot match in part.
 _PROPERTIES = re.compile(rf"(?>(?:{_SPACE_AND_COMMENTS.pattern}{_PROPERTY})*)")
 _COLON = re.compile(r"[ \t]*:")
 
@@ -39,8 +39,7 @@ class YamlNode:
     Args:
         start: the position of its first character, or of its properties if it has any.
         end: the position after its last character.
-        style: a scalar's quote or block indicator, "flow" for a flow collection, or else empty.
-        text: the value of a scalar.
+        style: a scalar's quote or block indicator, if it has one.
         anchor: the anchor that the value defines, or that an alias refers to.
         target: the value that an alias refers to.
     """
@@ -49,7 +48,8 @@ class YamlNode:
     start: int
     end: int
     style: str = ""
-    text: str = ""
+    is_flow: bool = False
+    scalar_value: str = ""
     anchor: str = ""
     entries: list["YamlEntry"] = field(default_factory=list)
     target: "YamlNode | None" = None
@@ -60,12 +60,13 @@ class YamlNode:
         return self.start >= self.end
 
     @property
-    def is_flow(self) -> bool:
-        return self.style == "flow"
+    def resolved(self) -> "YamlNode":
+        """Return the target of an alias, and any other node itself."""
+        return self.target or self
 
     @property
     def is_block_collection(self) -> bool:
-        return self.kind in ("mapping", "list") and not self.style
+        return self.kind in ("mapping", "list") and not self.is_flow
 
     @property
     def is_block_scalar(self) -> bool:
@@ -80,25 +81,30 @@ class YamlNode:
         """Return the index of the entry with this key or index. Of equal keys, the last wins."""
         if isinstance(key, int):
             return key if key < len(self.entries) else None
-        indexes = {entry.key.text: index for index, entry in enumerate(self.entries) if entry.key}
-        return indexes.get(key)
+        for index, entry in reversed(list(enumerate(self.entries))):
+            if entry.key and entry.key.scalar_value == key:
+                return index
+        return None
 
     def inherited(self, key: str | int) -> "YamlNode | None":
         """Return the value that a mapping gets for this key through its merge key, `<<`."""
-        merge_index = self.index_of("<<")
-        if merge_index is None:
-            return None
-        merged = self.entries[merge_index].value
-        sources = [entry.value for entry in merged.entries] if merged.kind == "list" else [merged]
-
-        for source in sources:
-            base = source.target or source
+        for base in self._merge_bases():
             index = base.index_of(key)
             if index is not None:
                 return base.entries[index].value
             if value := base.inherited(key):
                 return value
         return None
+
+    def _merge_bases(self) -> list["YamlNode"]:
+        """Return the mappings of `<<: *a` or `<<: [*a, *b]`. An earlier one takes precedence."""
+        index = self.index_of("<<")
+        if index is None:
+            return []
+        merged = self.entries[index].value
+        if merged.kind == "list":
+            return [entry.value.resolved for entry in merged.entries]
+        return [merged.resolved]
 
     def walk(self) -> Iterator["YamlNode"]:
         """Yield this node and all values below it, in the order of the text."""
@@ -189,26 +195,26 @@ class _DocumentReader:
     anchors: dict[str, YamlNode] = field(default_factory=dict)
 
     def read_node(self, event: Any) -> YamlNode:
-        """Read the value that starts with this event."""
         start = event.start_mark.index
         end = event.end_mark.index
         anchor = event.anchor or ""
         if isinstance(event, yaml.AliasEvent):
             return YamlNode("alias", start, end, anchor=anchor, target=self.anchors.get(anchor))
 
-        if isinstance(event, yaml.ScalarEvent):
-            scalar = YamlNode("scalar", start, end, event.style or "", event.value, anchor)
-            self.anchors[anchor] = scalar
-            if scalar.is_block_scalar:
-                scalar.end = _block_scalar_end(self.text, scalar)
-            return scalar
+        node = YamlNode("scalar", start, end, anchor=anchor)
+        if anchor:
+            self.anchors[anchor] = node
 
-        is_mapping = isinstance(event, yaml.MappingStartEvent)
-        style = "flow" if event.flow_style else ""
-        collection = YamlNode("mapping" if is_mapping else "list", start, end, style, anchor=anchor)
-        self.anchors[anchor] = collection
-        self._read_entries(collection)
-        return collection
+        if isinstance(event, yaml.ScalarEvent):
+            node.style = event.style or ""
+            node.scalar_value = event.value
+            if node.is_block_scalar:
+                node.end = _block_scalar_end(self.text, node)
+        else:
+            node.kind = "mapping" if isinstance(event, yaml.MappingStartEvent) else "list"
+            node.is_flow = bool(event.flow_style)
+            self._read_entries(node)
+        return node
 
     def _read_entries(self, collection: YamlNode) -> None:
         """Fill in the entries and the end of a collection."""
@@ -248,10 +254,18 @@ def _block_scalar_end(text: str, scalar: YamlNode) -> int:
     visible_length = len(text[start : scalar.end].rstrip(" \n"))
     end = line_end(text, start + visible_length)
 
-    # Further lines belong to the value if they have spaces, or if a `+` keeps the empty ones.
     header = text[start : skip(BLOCK_HEADER, text, start)]
-    blank_tail = scalar.text[len(scalar.text.rstrip(" \n")) :]
-    blank_tail = blank_tail.removesuffix("\n") if "+" in header else blank_tail.rstrip("\n")
-    for _ in range(blank_tail.count("\n")):
+    for _ in range(_count_kept_blank_lines(scalar.scalar_value, header)):
         end = line_end(text, end + 1)
     return end
+
+
+def _count_kept_blank_lines(value: str, header: str) -> int:
+    r"""Return how many blank lines at the end of a block are a part of its value.
+
+    A line with spaces always is, as in "a\n  \n". An empty one is only after `|+`, as in "a\n\n".
+    """
+    blank_tail = value[len(value.rstrip(" \n")) :]
+    if "+" in header:
+        return blank_tail.removesuffix("\n").count("\n")
+    return blank_tail.rstrip("\n").count("\n")

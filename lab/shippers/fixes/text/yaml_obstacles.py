@@ -14,11 +14,12 @@ from lab.shippers.fixes.text.yaml_nodes import YamlNode
 def explain_failure(root: YamlNode | None, path: KeyPath, steps: list[TreeStep]) -> Refused:
     """Return the error for an edit at `path` that consists of these steps."""
     if root:
-        shared_ids = {id(node.target) for node in root.walk() if node.target}
+        aliased_ids = {id(node.target) for node in root.walk() if node.target}
         for step in steps:
             nodes = _nodes_along(root, step.path)
-            error = _key_error(nodes, step, path) or _anchor_error(nodes, step, shared_ids, path)
-            if error:
+            if error := _merge_or_duplicate_error(nodes, step, path):
+                return error
+            if error := _anchor_error(nodes, step, aliased_ids, path):
                 return error
 
     cause = "the YAML around it has a form that the lab cannot edit without changing another value"
@@ -29,7 +30,7 @@ def _nodes_along(root: YamlNode, path: KeyPath) -> list[YamlNode]:
     """Return the root, and the value of each key of a path as far as the document has it."""
     nodes = [root]
     for key in path:
-        parent = nodes[-1].target or nodes[-1]
+        parent = nodes[-1].resolved
         index = parent.index_of(key)
         if index is None:
             break
@@ -37,32 +38,35 @@ def _nodes_along(root: YamlNode, path: KeyPath) -> list[YamlNode]:
     return nodes
 
 
-def _key_error(nodes: list[YamlNode], step: TreeStep, path: KeyPath) -> Refused | None:
-    for depth, (node, key) in enumerate(zip(nodes, step.path, strict=False), start=1):
+def _merge_or_duplicate_error(
+    nodes: list[YamlNode], step: TreeStep, edit_path: KeyPath
+) -> Refused | None:
+    """Find a key on a step's path that is written twice, or that is removed but also inherited."""
+    for depth, (node, key) in enumerate(zip(nodes, step.path, strict=False)):
         if isinstance(key, int):
             continue
-        parent = node.target or node
+        parent = node.resolved
 
-        is_removed = step.action == "remove" and depth == len(step.path)
-        if is_removed and parent.inherited(key):
+        is_last_key = depth == len(step.path) - 1
+        if step.action == "remove" and is_last_key and parent.inherited(key):
             cause = f"`{key}` comes from a merge key (<<)"
-            return cannot_change(path, cause, "write the merged keys out")
+            return cannot_change(edit_path, cause, "write the merged keys out")
 
-        written_keys = [entry.key.text for entry in parent.entries if entry.key]
+        written_keys = [entry.key.scalar_value for entry in parent.entries if entry.key]
         if written_keys.count(key) > 1:
-            return cannot_change(path, f"the key `{key}` appears twice", "remove one of them")
+            return cannot_change(edit_path, f"the key `{key}` appears twice", "remove one of them")
     return None
 
 
 def _anchor_error(
-    nodes: list[YamlNode], step: TreeStep, shared_ids: set[int], path: KeyPath
+    nodes: list[YamlNode], step: TreeStep, aliased_ids: set[int], path: KeyPath
 ) -> Refused | None:
     # A step that replaces or removes an existing value also touches everything inside it.
-    value_exists = len(nodes) > len(step.path)
+    value_exists = len(nodes) > len(step.path)  # The nodes are the root and one for each key.
     touched = [*nodes, *nodes[-1].walk()] if value_exists else nodes
 
     for node in touched:
-        if id(node) in shared_ids:
+        if id(node) in aliased_ids:
             cause = (
                 f"the anchor &{node.anchor} shares it with another place, which would change too"
             )

@@ -8,12 +8,12 @@ and a final line break. No result is checked here: `yaml_text` parses each one a
 import re
 from typing import Any
 
-from lab.shippers.fixes.text.tree_diff import changed_ranges
 from lab.shippers.fixes.text.yaml_flow_splices import (
     insert_in_flow,
     remove_in_flow,
     replace_in_flow,
 )
+from lab.shippers.fixes.text.yaml_literals import fits_literal, rewrite_literal
 from lab.shippers.fixes.text.yaml_nodes import (
     BLOCK_HEADER,
     YamlEntry,
@@ -26,16 +26,7 @@ from lab.shippers.fixes.text.yaml_nodes import (
     skip_properties,
     starts_its_line,
 )
-from lab.shippers.fixes.text.yaml_style import (
-    Style,
-    block_lines,
-    chomping_indicator,
-    count_final_breaks,
-    fits_block,
-    has_entries,
-    needs_indent_indicator,
-    without_chomping,
-)
+from lab.shippers.fixes.text.yaml_style import Style, has_entries
 
 _COMMENT = re.compile(r"[ \t]+#.*")
 _COMMENT_BELOW = re.compile(r"\s*\n(?P<indent> *)#")
@@ -50,13 +41,15 @@ def replace_value(text: str, parent: YamlNode, entry: YamlEntry, value: Any, sty
         return replace_in_flow(text, entry, value, style)
 
     old = entry.value
-    column = column_of(text, entry.start)
-    if old.style == "|" and old.text.strip() and style.uses_blocks and fits_block(value):
-        return _rewrite_literal_block(text, old, column, value)
+    was_literal = old.style == "|" and bool(old.scalar_value.strip())
+    stays_literal = was_literal and style.uses_literals and fits_literal(value)
+    if stays_literal:
+        return rewrite_literal(text, old, column_of(text, entry.start), value)
 
     was_inline = not (old.is_omitted or old.is_block_collection or old.is_block_scalar)
-    if was_inline and not has_entries(value) and not style.writes_as_block(value):
-        new_text = old.anchor_prefix + style.inline(value, old_style=old.style)
+    needs_own_lines = has_entries(value) or style.writes_as_literal(value)
+    if was_inline and not needs_own_lines:
+        new_text = old.anchor_prefix + style.inline(value, old_quote=old.style)
         return text[: old.start] + new_text + text[old.end :]
     return _replace_lines(text, entry, value, style)
 
@@ -68,65 +61,47 @@ def _replace_lines(text: str, entry: YamlEntry, value: Any, style: Style) -> str
 
     # A new `|` block would swallow a comment below it that is indented as far as its own lines.
     comment_below = _COMMENT_BELOW.match(text, end)
-    block_indent_min = len(comment_below["indent"]) + 1 if comment_below else 0
-    first_line, *further_lines = style.value_lines(
+    literal_indent_min = len(comment_below["indent"]) + 1 if comment_below else 0
+    rest_of_line, lines_below = style.value_lines(
         value,
         column_of(text, entry.start),
         in_list=not entry.key,
-        block_indent_min=block_indent_min,
+        literal_indent_min=literal_indent_min,
     )
 
     # In `- &name key: 1`, the anchor would belong to the key and not to the whole item.
     is_collection_after_dash = not entry.key and has_entries(value)
     if old.anchor_prefix and not is_collection_after_dash:
-        first_line = f" &{old.anchor}{first_line}"
-    first_line += _comment_of(text, entry)
-    return text[: entry.indicator_end] + "\n".join([first_line, *further_lines]) + text[end:]
+        rest_of_line = f" &{old.anchor}{rest_of_line}"
+    rest_of_line += _comment_of(text, entry)
+    return text[: entry.indicator_end] + "\n".join([rest_of_line, *lines_below]) + text[end:]
 
 
 def _comment_of(text: str, entry: YamlEntry) -> str:
-    """Return the comments of an entry that its new value must keep, as in `key: 1  # comment`."""
-    positions = [skip_properties(text, entry.indicator_end)]
-    if entry.value.is_block_scalar:
-        positions.append(skip(BLOCK_HEADER, text, content_start(text, entry.value)))
-    elif not entry.value.is_block_collection:
-        positions.append(entry.value.end)
-    return "".join(text[start : skip(_COMMENT, text, start)] for start in dict.fromkeys(positions))
+    """Return the comments of an entry that its new value must keep."""
+    value = entry.value
+    after_colon = skip_properties(text, entry.indicator_end)  # key:  # comment
+    if value.is_block_collection:
+        return _comment_at(text, after_colon)
+
+    if value.is_block_scalar:
+        after_value = skip(BLOCK_HEADER, text, content_start(text, value))  # key: |  # comment
+    else:
+        after_value = value.end  # key: 1  # comment
+    if after_value == after_colon:
+        return _comment_at(text, after_colon)
+    return _comment_at(text, after_colon) + _comment_at(text, after_value)
 
 
-def _rewrite_literal_block(text: str, block: YamlNode, column: int, value: str) -> str:
-    """Put another value into a `|` block, and touch only the lines that differ."""
-    header_start = content_start(text, block)
-    header_end = skip(BLOCK_HEADER, text, header_start)
-    body_start = line_end(text, header_start) + 1
-
-    # The block's indentation is what a written line has in addition to its parsed content.
-    lines = text[body_start : block.end].split("\n")
-    pairs = zip(lines, block.text.split("\n"), strict=False)
-    indent = next(len(line) - len(content) for line, content in pairs if content)
-
-    new_lines = block_lines(value, indent)
-    for change in reversed(changed_ranges(block_lines(block.text, indent), new_lines)):
-        lines[change.old] = new_lines[change.new]
-
-    header = _adapt_header(text[header_start:header_end], block.text, value, indent - column)
-    new_block = header + text[header_end:body_start] + "\n".join(lines)
-    return text[:header_start] + new_block + text[block.end :]
-
-
-def _adapt_header(header: str, old_value: str, new_value: str, indent: int) -> str:
-    """Change a block's header only if it must: `|` becomes `|-` if the final line break is gone."""
-    final_breaks = count_final_breaks(new_value)
-    keeps_final_breaks = "+" in header and final_breaks > 0
-    if final_breaks != count_final_breaks(old_value) and not keeps_final_breaks:
-        header = without_chomping(header) + chomping_indicator(new_value)
-    if needs_indent_indicator(new_value) and without_chomping(header) == "|":
-        header = f"|{indent}{header[1:]}"
-    return header
+def _comment_at(text: str, position: int) -> str:
+    return text[position : skip(_COMMENT, text, position)]
 
 
 def insert_entry(text: str, parent: YamlNode, key: str | int, value: Any, style: Style) -> str:
-    """Add a key at the end of a mapping, or an item at an index of a list. Neither may be empty."""
+    """Add a key at the end of a mapping, or an item at an index of a list.
+
+    `key` is the mapping's new key or the list's index. The parent must already have entries.
+    """
     mapping_key = key if isinstance(key, str) else None
     index = len(parent.entries) if isinstance(key, str) else key
     if parent.is_flow:
@@ -139,11 +114,15 @@ def insert_entry(text: str, parent: YamlNode, key: str | int, value: Any, style:
         # The new entry takes over the indentation of the first one, which moves to a new line.
         return text[:start] + new_entry[column:] + "\n" + " " * column + text[start:]
 
-    # Comments that are indented further belong to the entry above them.
-    deeper_comments = re.compile(rf"(?:\s*\n {{{column + 1},}}#.*)*")
-    previous_end = line_end(text, parent.entries[index - 1].value.end)
-    end = skip(deeper_comments, text, previous_end)
+    end = _skip_deeper_comments(text, line_end(text, parent.entries[index - 1].value.end), column)
     return f"{text[:end]}\n{new_entry}{text[end:]}"
+
+
+def _skip_deeper_comments(text: str, position: int, column: int) -> int:
+    """Skip the comments that are indented beyond a column, which belong to the entry above them."""
+    while (comment := _COMMENT_BELOW.match(text, position)) and len(comment["indent"]) > column:
+        position = line_end(text, comment.end())
+    return position
 
 
 def remove_entry(text: str, parent: YamlNode, index: int, holder: YamlEntry | None) -> str:
@@ -180,6 +159,8 @@ def _empty_collection(text: str, collection: YamlNode, holder: YamlEntry | None)
     if holder is None or not starts_its_line(text, entry.start):
         return text[: entry.start] + brackets + text[end:]
 
-    start = line_start(text, entry.start)
-    after_colon = min(skip_properties(text, holder.indicator_end), start - 1)
-    return f"{text[:after_colon]} {brackets}{text[after_colon:start]}{text[end + 1 :]}"
+    # The brackets follow the holder's anchor or tag, but must stay above the line that is removed.
+    entry_line = line_start(text, entry.start)
+    position = min(skip_properties(text, holder.indicator_end), entry_line - 1)
+    comments = text[position:entry_line]
+    return text[:position] + " " + brackets + comments + text[end + 1 :]

@@ -12,10 +12,17 @@ from typing import Any, Self
 
 import yaml
 
+from lab.shippers.fixes.text.yaml_literals import fits_literal, literal_header, literal_lines
 from lab.shippers.fixes.text.yaml_nodes import YamlEntry, YamlNode, column_of
 
 _SAFE_WITHOUT_QUOTES = re.compile(
-    r"(?:--)?[A-Za-z_/](?:[\w./@=+*-]|[: ](?=[\w/]))*(?<! )", re.ASCII
+    r"""
+    (?:--)?[A-Za-z_/]   # It starts like a word, a path or a long option.
+    (?:[\w./@=+*-]
+      |[: ](?=[\w/])    # A colon or a space is safe only before a word, as in `kafka:9092`.
+    )*
+    """,
+    re.ASCII | re.VERBOSE,
 )
 """This matches words such as `tail`, `/var/log/*.log` and `--path.data=/state`. Other texts, such
 as `5s`, get quotes, so that no version of YAML reads them as a number, a date or an alias."""
@@ -37,49 +44,16 @@ def verbatim_copy(node: YamlNode) -> Any:
         return [verbatim_copy(entry.value) for entry in node.entries]
     if node.kind == "alias":
         return Verbatim(f"*{node.anchor}")
-    if node.style or "\n" in node.text:
-        return node.text
-    return Verbatim(node.text) if node.text else None
+
+    is_quoted_or_multiline = bool(node.style) or "\n" in node.scalar_value
+    if is_quoted_or_multiline:
+        return node.scalar_value
+    return Verbatim(node.scalar_value) if node.scalar_value else None  # An empty scalar is null.
 
 
 def has_entries(value: Any) -> bool:
     """Return whether a value is a mapping or a list that is not empty."""
     return isinstance(value, dict | list) and bool(value)
-
-
-def fits_block(value: Any) -> bool:
-    """Return whether a literal block, which starts with `|`, can hold this value."""
-    if not isinstance(value, str) or not value.strip():
-        return False
-    return value.replace("\n", "").replace("\t", "").isprintable()
-
-
-def count_final_breaks(value: str) -> int:
-    """Return the number of line breaks at the end of a text."""
-    return len(value) - len(value.rstrip("\n"))
-
-
-def chomping_indicator(value: str) -> str:
-    """Return the sign after a block's `|` that keeps exactly the final line breaks of this text."""
-    final_breaks = count_final_breaks(value)
-    if final_breaks == 0:
-        return "-"
-    return "" if final_breaks == 1 else "+"
-
-
-def without_chomping(header: str) -> str:
-    """Return the header of a block without its chomping indicator: `|2` for `|2-`."""
-    return header.replace("+", "").replace("-", "")
-
-
-def needs_indent_indicator(value: str) -> bool:
-    """Return whether a parser cannot infer a block's indentation from this text's first line."""
-    return value.lstrip("\n").startswith((" ", "\t"))
-
-
-def block_lines(value: str, indent: int) -> list[str]:
-    """Return the lines of a literal block below its header."""
-    return [" " * indent + line if line else "" for line in value.removesuffix("\n").split("\n")]
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,17 +65,17 @@ class Style:
         list_indent: the indentation of a list's dashes below its key, which may be 0.
         item_indent: the distance from a dash to its item.
         is_json: whether all texts have double quotes.
-        uses_blocks: whether a text with several lines becomes a literal block.
+        uses_literals: whether a text with several lines becomes a literal block.
     """
 
     indent: int = 2
     list_indent: int = 2
     item_indent: int = 2
     is_json: bool = False
-    uses_blocks: bool = True
+    uses_literals: bool = True
 
     @classmethod
-    def detect(cls, text: str, root: YamlNode, *, uses_blocks: bool) -> Self:
+    def detect(cls, text: str, root: YamlNode, *, uses_literals: bool) -> Self:
         """Return the style that most of a document has."""
         collections = [node for node in root.walk() if node.is_block_collection]
         entries = [entry for collection in collections for entry in collection.entries]
@@ -113,14 +87,14 @@ class Style:
 
         first_key = root.entries[0].key if root.entries else None
         is_json = root.is_flow and first_key is not None and first_key.style == '"'
-        return cls(indent, list_indent, item_indent, is_json, uses_blocks)
+        return cls(indent, list_indent, item_indent, is_json, uses_literals)
 
-    def writes_as_block(self, value: Any) -> bool:
+    def writes_as_literal(self, value: Any) -> bool:
         """Return whether a value becomes a literal block, which starts with `|`."""
-        return self.uses_blocks and fits_block(value) and "\n" in value
+        return self.uses_literals and fits_literal(value) and "\n" in value
 
-    def inline(self, value: Any, *, in_flow: bool = False, old_style: str = "") -> str:
-        """Return a value on one line. `old_style` is the style of the node that it replaces."""
+    def inline(self, value: Any, *, in_flow: bool = False, old_quote: str = "") -> str:
+        """Return a value on one line. A text keeps the `old_quote` of the one that it replaces."""
         if isinstance(value, dict):
             return "{" + ", ".join(self.flow_entry(key, item) for key, item in value.items()) + "}"
         if isinstance(value, list):
@@ -128,24 +102,20 @@ class Style:
         if isinstance(value, Verbatim):
             return value
         if isinstance(value, str):
-            return self._quote_if_needed(value, old_style, in_flow=in_flow)
-        return str(yaml.safe_dump(value)).partition("\n")[0]
+            return _quoted(value, self._choose_quote(value, old_quote, in_flow=in_flow))
+        first_line, *_ = str(yaml.safe_dump(value)).split("\n")  # The end marker `...` follows.
+        return first_line
 
-    def _quote_if_needed(self, value: str, old_style: str, *, in_flow: bool) -> str:
+    def _choose_quote(self, value: str, old_quote: str, *, in_flow: bool) -> str:
+        """Return the quotation mark for a text, or "" if it needs none."""
         if self.is_json:
-            quote = '"'
-        elif old_style in ("'", '"'):
-            quote = old_style
-        elif _needs_no_quotes(value) and not (in_flow and ":" in value):
-            return value
-        else:
-            # Single quotes need no backslashes, which would break {{ include "name" . }}.
-            quote = "'" if '"' in value or "\\" in value else '"'
-
-        if quote == "'" and value.isprintable():
-            return "'" + value.replace("'", "''") + "'"
-        double_quoted = yaml.safe_dump(value, default_style='"', allow_unicode=True, width=math.inf)
-        return str(double_quoted).rstrip("\n")
+            return '"'
+        if old_quote in ("'", '"'):
+            return old_quote
+        if _needs_no_quotes(value) and not (in_flow and ":" in value):
+            return ""
+        # Single quotes need no backslashes, which would break {{ include "name" . }}.
+        return "'" if '"' in value or "\\" in value else '"'
 
     def flow_entry(self, key: str | None, value: Any) -> str:
         """Return an entry of a collection in brackets. The key is None for an item of a list."""
@@ -156,9 +126,9 @@ class Style:
 
     def block_entry(self, key: str | None, value: Any, column: int) -> list[str]:
         """Return the lines of an entry that starts in a column. A list's item has no key."""
-        first_line, *further_lines = self.value_lines(value, column, in_list=key is None)
+        rest_of_line, lines_below = self.value_lines(value, column, in_list=key is None)
         start = "-" if key is None else f"{self.inline(key)}:"
-        return [" " * column + start + first_line, *further_lines]
+        return [" " * column + start + rest_of_line, *lines_below]
 
     def block_collection(self, collection: dict[str, Any] | list[Any], column: int) -> list[str]:
         """Return the lines of a collection whose keys or dashes are in a column."""
@@ -172,27 +142,35 @@ class Style:
         return lines
 
     def value_lines(
-        self, value: Any, column: int, *, in_list: bool, block_indent_min: int = 0
-    ) -> list[str]:
+        self, value: Any, column: int, *, in_list: bool, literal_indent_min: int = 0
+    ) -> tuple[str, list[str]]:
         """Return the rest of the line after an entry's colon or dash, and the lines below it.
 
-        For the mapping `{"a": 1}` in column 0, the result is `["", "  a: 1"]` after a colon, and
-        `[" a: 1"]` after a dash.
+        For the mapping `{"a": 1}` in column 0, the result is `("", ["  a: 1"])` after a colon, and
+        `(" a: 1", [])` after a dash. A literal block is indented by at least `literal_indent_min`.
         """
+        if has_entries(value) and in_list:
+            first_line, *lines_below = self.block_collection(value, column + self.item_indent)
+            after_dash = column + 1  # The dash takes the place of the first line's indentation.
+            return first_line[after_dash:], lines_below
         if has_entries(value):
-            if in_list:
-                first_line, *further_lines = self.block_collection(value, column + self.item_indent)
-                return [first_line[column + 1 :], *further_lines]
             step = self.indent if isinstance(value, dict) else self.list_indent
-            return ["", *self.block_collection(value, column + step)]
+            return "", self.block_collection(value, column + step)
 
         space = " " * (self.item_indent - 1) if in_list else " "
-        if self.writes_as_block(value):
-            indent = max(column + self.indent, block_indent_min)
-            indent_indicator = str(indent - column) if needs_indent_indicator(value) else ""
-            header = f"|{indent_indicator}{chomping_indicator(value)}"
-            return [space + header, *block_lines(value, indent)]
-        return [space + self.inline(value)]
+        if self.writes_as_literal(value):
+            indent = max(column + self.indent, literal_indent_min)
+            return space + literal_header(value, indent - column), literal_lines(value, indent)
+        return space + self.inline(value), []
+
+
+def _quoted(value: str, quote: str) -> str:
+    if not quote:
+        return value
+    if quote == "'" and value.isprintable():  # Other characters need the escapes of double quotes.
+        return "'" + value.replace("'", "''") + "'"
+    double_quoted = yaml.safe_dump(value, default_style='"', allow_unicode=True, width=math.inf)
+    return str(double_quoted).rstrip("\n")
 
 
 def _needs_no_quotes(value: str) -> bool:

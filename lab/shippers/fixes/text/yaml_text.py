@@ -21,8 +21,10 @@ from lab.logs.formats.yaml_files import yaml_documents
 from lab.shippers.fixes.text.line_ends import restore_line_ends, to_unix
 from lab.shippers.fixes.text.tree_diff import TreeStep, steps_between
 from lab.shippers.fixes.text.trees import Action, are_equal, cannot_change, edit_tree
+from lab.shippers.fixes.text.yaml_literals import without_chomping
 from lab.shippers.fixes.text.yaml_nodes import (
     BLOCK_HEADER,
+    YamlEntry,
     YamlNode,
     content_start,
     line_end,
@@ -31,7 +33,7 @@ from lab.shippers.fixes.text.yaml_nodes import (
 )
 from lab.shippers.fixes.text.yaml_obstacles import explain_failure
 from lab.shippers.fixes.text.yaml_splices import insert_entry, remove_entry, replace_value
-from lab.shippers.fixes.text.yaml_style import Style, has_entries, verbatim_copy, without_chomping
+from lab.shippers.fixes.text.yaml_style import Style, has_entries, verbatim_copy
 
 _NULL_SPELLINGS = ("", "~", "null", "Null", "NULL")
 
@@ -53,8 +55,9 @@ def edit_yaml(
 ) -> str:
     """Return the text after an edit, with only those lines changed that must change.
 
-    `ConfigEdit` describes the actions, and `document` counts as in `parse_yaml`. An edit below an
-    alias or a merge key changes a copy of the shared value.
+    "set" writes a value, "remove" deletes a key, "append" adds an item to a list that lacks it, and
+    "drop" deletes an item. `document` counts as in `parse_yaml`. An edit below an alias or a merge
+    key changes a copy of the shared value.
 
     Raises:
         Refused: the text is not valid YAML, the path does not fit the document, or the edit would
@@ -92,26 +95,27 @@ def _read_root(text: str, document: int) -> YamlNode | None:
 
 
 def _is_null(node: YamlNode) -> bool:
-    return node.kind == "scalar" and not node.style and node.text in _NULL_SPELLINGS
+    return node.kind == "scalar" and not node.style and node.scalar_value in _NULL_SPELLINGS
 
 
 def _candidate_texts(text: str, steps: list[TreeStep], document: int) -> Iterator[str]:
     """Yield the texts that may be the result of the steps, beginning with the neatest.
 
-    A literal block's value depends on what follows the block. It can therefore need a final line
-    break that the file lacks, or quotes in place of the block.
+    A literal block's value depends on what follows the block, so there are three choices:
+
+    1. Texts with several lines are written as literal blocks, or else in quotes.
+    2. If the file ends in a block without a line break, its header stays, or else becomes `|-`.
+    3. A file without a final line break stays without one, or else gets one.
     """
     lacks_final_break = bool(text) and not text.endswith("\n")
     starting_texts = [text]
     if lacks_final_break and (stripped := _with_last_block_stripped(text)) != text:
         starting_texts.append(stripped)
 
-    for uses_blocks in (True, False):
+    for uses_literals in (True, False):
         for starting_text in starting_texts:
-            result = starting_text
             try:
-                for step in steps:
-                    result = _apply_step(result, step, document, uses_blocks=uses_blocks)
+                result = _apply_steps(starting_text, steps, document, uses_literals=uses_literals)
             except yaml.YAMLError:
                 continue
 
@@ -126,7 +130,7 @@ def _with_last_block_stripped(text: str) -> str:
     if not roots:
         return text
     *_, last_node = roots[-1].walk()
-    if not last_node.is_block_scalar or last_node.text.endswith("\n"):
+    if not last_node.is_block_scalar or last_node.scalar_value.endswith("\n"):
         return text
 
     start = content_start(text, last_node)
@@ -134,36 +138,51 @@ def _with_last_block_stripped(text: str) -> str:
     return text[:start] + without_chomping(text[start:end]) + "-" + text[end:]
 
 
-def _apply_step(text: str, step: TreeStep, document: int, *, uses_blocks: bool) -> str:
+def _apply_steps(text: str, steps: list[TreeStep], document: int, *, uses_literals: bool) -> str:
+    for step in steps:
+        text = _apply_step(text, step, document, uses_literals=uses_literals)
+    return text
+
+
+def _apply_step(text: str, step: TreeStep, document: int, *, uses_literals: bool) -> str:
     """Return the text after one step, with a final line break.
 
     A step that does not fit changes nothing, so that the check in `edit_yaml` fails.
     """
+    # Parse first, since a new line break would change a final literal block. No position moves.
     root = _read_root(text, document)
     text = _with_final_break(text)
     if root is None or not step.path:
-        return _replace_root(text, root, step.value, Style(uses_blocks=uses_blocks))
-    style = Style.detect(text, root, uses_blocks=uses_blocks)
+        return _replace_root(text, root, step.value, Style(uses_literals=uses_literals))
+    style = Style.detect(text, root, uses_literals=uses_literals)
 
-    *parent_keys, last_key = step.path
     parent = root
     holder = None
-    for key in parent_keys:
+    for key in step.path[:-1]:
         if unshared := _unshare(text, parent, key, style):
             # All positions have moved, so start again.
-            return _apply_step(unshared, step, document, uses_blocks=uses_blocks)
+            return _apply_step(unshared, step, document, uses_literals=uses_literals)
         index = parent.index_of(key)
         if index is None:
             return text
         holder = parent.entries[index]
         parent = holder.value
+    return _splice(text, step, parent, holder, style)
 
+
+def _splice(
+    text: str, step: TreeStep, parent: YamlNode, holder: YamlEntry | None, style: Style
+) -> str:
+    """Apply a step to `parent`, which is the value of `holder`, or else the document's root."""
+    last_key = step.path[-1]
     index = parent.index_of(last_key)
-    if step.action == "remove":
-        return text if index is None else remove_entry(text, parent, index, holder)
-    if step.action == "set" and index is not None:
+    if index is not None and step.action == "remove":
+        return remove_entry(text, parent, index, holder)
+    if index is not None and step.action == "set":
         return replace_value(text, parent, parent.entries[index], step.value, style)
-    return insert_entry(text, parent, last_key, step.value, style) if parent.entries else text
+    if parent.entries and step.action != "remove":
+        return insert_entry(text, parent, last_key, step.value, style)
+    return text
 
 
 def _unshare(text: str, parent: YamlNode, key: str | int, style: Style) -> str | None:
@@ -192,7 +211,7 @@ def _replace_root(text: str, root: YamlNode | None, value: Any, style: Style) ->
     if root is None or root.is_omitted:
         return f"{text}{new_root}\n"
 
-    # A comment after the old root moves above the new one.
+    # A comment after the old root moves above the new one: `{}  # none` gives `# none` and `a: 1`.
     end = line_end(text, root.end)
     comment = text[root.end : end].lstrip()
     head = (text[: root.start] + comment).rstrip(" ")
