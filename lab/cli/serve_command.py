@@ -19,6 +19,7 @@ from lab.cli.output import OpenBrowserOption, path_option
 from lab.core.errors import Refused
 from lab.live.console import terminal
 from lab.report.folder import read_header
+from lab.results.live import ReplayRequest
 from lab.results.routes import REPLAY_SPEED_DEFAULT, REPLAY_SPEED_MAX, REPLAY_SPEED_MIN, ReportSite
 from lab.results.run_index import ListedRun, RunIndex
 from lab.results.table import kind_of, require_run
@@ -82,7 +83,7 @@ def serve(
     allowed_hosts = [_parse_host(host) for host in hosts or ()]
 
     index = RunIndex(runs, SystemClock(), active_run_folders)
-    pages = ReportSite(index, (replay.name, speed) if replay else None)
+    pages = ReportSite(index, ReplayRequest(replay.name, speed) if replay else None)
     site = LocalSite(pages.answer, listen(port), allowed_hosts)
 
     console = terminal()

@@ -6,6 +6,7 @@ finished run on such a page, as if it were happening now. All viewers of a run s
 
 from collections.abc import Iterator
 from typing import NamedTuple
+from weakref import WeakKeyDictionary
 
 from prometheus_client.core import Metric
 
@@ -23,44 +24,34 @@ LIVE_PAGES_MAX = 4
 """Each live page holds a history in memory, so only this many are kept."""
 
 
-class _PageKey(NamedTuple):
-    run: str
-    replay_speed: float | None = None  # Only a replay has a speed.
+class ReplayRequest(NamedTuple):
+    """Names a finished run, and says how many times as fast as real time to show it."""
 
-
-class _CachedPage(NamedTuple):
-    page: LivePage
-    replay: Replay | None = None
-
-
-class _FollowedRun(NamedTuple):
     name: str
-    tail: HistoryTail
-    metrics: LiveMetrics
+    speed: float
 
 
-class LiveViews:
-    """Keeps the live pages and the metrics of a site. The class is not thread-safe.
+class StartedReplay(NamedTuple):
+    """Holds a replay's events with a reader of their own, since its page consumes the original."""
 
-    Args:
-        index: finds the runs.
-        pending_replay: the name and speed of a replay that the first scrape of the metrics starts,
-            unless a viewer has started one before.
-    """
+    name: str
+    reader: Replay
+    is_experiment: bool
 
-    def __init__(self, index: RunIndex, pending_replay: tuple[str, float] | None) -> None:
+
+class LivePages:
+    """Caches the pages of runs in progress and of replays. The class is not thread-safe."""
+
+    def __init__(self, index: RunIndex) -> None:
         self._index = index
-        self._pending_replay = pending_replay
-        self._pages: dict[_PageKey, _CachedPage] = {}  # The oldest page comes first.
-
-        # The metrics come from the first of these two sources that has any.
-        self._followed_run: _FollowedRun | None = None
-        self._followed_replay: tuple[Replay, LiveMetrics] | None = None
+        self._pages: dict[str | ReplayRequest, LivePage] = {}  # The oldest page comes first.
+        self._replay_by_page: WeakKeyDictionary[LivePage, Replay] = WeakKeyDictionary()
+        self.latest_replay: StartedReplay | None = None
 
     def join_run(self, name: str) -> LivePage:
         """Return the page of a run in progress, and create it for the first viewer."""
-        if cached := self._pages.get(_PageKey(name)):
-            return cached.page
+        if name in self._pages:
+            return self._pages[name]
 
         folder = self._index.require_folder(name)
         tail = HistoryTail.for_run(folder)
@@ -72,84 +63,106 @@ class LiveViews:
             return None if self._index.awaits_report(name) else read_run_file(folder, REPORT_FILE)
 
         page = LivePage(run, final_report)
-        self._cache_page(_PageKey(name), _CachedPage(page))
+        self._cache_page(name, page)
         return page
 
-    def join_replay(self, name: str, speed: float, *, is_poll: bool) -> LivePage:
-        """Return the page of the replay at this speed, and start the replay if necessary."""
-        key = _PageKey(name, speed)
-        cached = self._pages.get(key)
+    def join_replay(self, request: ReplayRequest, *, is_poll: bool) -> LivePage:
+        """Return a replay's page. Loading it restarts a finished replay, but a poll does not."""
+        page = self._pages.get(request)
+        if page is None:
+            return self.start_replay(request)
+        if is_poll:
+            return page
 
-        if cached is None:
-            self._start_replay(name, speed)
-        elif not is_poll:
-            # Loading the page restarts a replay that is over, whereas a poll gets its end.
-            cached.page.answer({})  # A replay advances only when its page is requested.
-            if cached.replay and cached.replay.finished:
-                self._start_replay(name, speed)
-        return self._pages[key].page
+        page.refresh()  # A replay advances only when its page does.
+        return self.start_replay(request) if self._replay_by_page[page].finished else page
 
-    def scrape(self) -> Iterator[Metric]:
-        """Update and return the metrics of the run that is writing, or else of the last replay."""
-        live = self._follow_active_run()
-        if live and not live.ended:
-            return live.metric_families()
-
-        if self._pending_replay:
-            name, speed = self._pending_replay
-            self._start_replay(name, speed)
-
-        if self._followed_replay:
-            replay, metrics = self._followed_replay
-            metrics.observe(replay.read_due_events())
-            was_killed = replay.finished and not metrics.ended  # Such a history has no end event.
-            if not was_killed:
-                return metrics.metric_families()
-        return no_active_run_metrics()
-
-    def _follow_active_run(self) -> LiveMetrics | None:
-        """Read the new events of the run that is writing, if any is, and return its metrics."""
-        folder = self._index.latest_active_folder()
-        if folder is None:
-            self._followed_run = None
-            return None
-
-        name = folder.name
-        if self._followed_run is None or self._followed_run.name != name:
-            tail = HistoryTail(folder / HISTORY_FILE, skip_damaged=True)
-            self._followed_run = _FollowedRun(name, tail, LiveMetrics(display_name(name)))
-
-        try:
-            self._followed_run.metrics.observe(self._followed_run.tail.read_new_events())
-        except Refused:  # The run was deleted in the meantime.
-            return None
-        return self._followed_run.metrics
-
-    def _start_replay(self, name: str, speed: float) -> None:
-        """Cache the page of a new replay, and make the metrics follow that replay."""
+    def start_replay(self, request: ReplayRequest) -> LivePage:
         clock = self._index.clock
-        folder = self._index.require_folder(name)
-        replay = Replay(History.read(folder / HISTORY_FILE).events, clock, speed)
-        custom_renderer = kind_of(folder).render_live
-        run = GrowingRun(replay.read_due_events, clock, REPLAY_CPU_FACTOR, render=custom_renderer)
+        folder = self._index.require_folder(request.name)
+        replay = Replay(History.read(folder / HISTORY_FILE).events, clock, request.speed)
+        render = kind_of(folder).render_live  # Only an experiment's run has no renderer of its own.
+        run = GrowingRun(replay.read_due_events, clock, cpu_factor=REPLAY_CPU_FACTOR, render=render)
 
         def final_report() -> bytes | None:
             return read_run_file(folder, REPORT_FILE) if replay.finished else None
 
-        page = LivePage(run, final_report, f"replay, {speed:g}\N{MULTIPLICATION SIGN}")
-        self._cache_page(_PageKey(name, speed), _CachedPage(page, replay))
+        page = LivePage(run, final_report, f"replay, {request.speed:g}\N{MULTIPLICATION SIGN}")
+        self._cache_page(request, page)
+        self._replay_by_page[page] = replay
+        self.latest_replay = StartedReplay(
+            request.name, replay.second_reader(), is_experiment=render is None
+        )
+        return page
 
-        self._pending_replay = None
-        if custom_renderer:
-            # Such a result, for example a shipper test, has events that the metrics do not know.
-            self._followed_replay = None
-        else:
-            # The page and the metrics each need every event, so they cannot share a reader.
-            self._followed_replay = (replay.second_reader(), LiveMetrics(display_name(name)))
-
-    def _cache_page(self, key: _PageKey, cached: _CachedPage) -> None:
+    def _cache_page(self, key: str | ReplayRequest, page: LivePage) -> None:
         self._pages.pop(key, None)  # A replaced page must move to the end.
-        self._pages[key] = cached
+        self._pages[key] = page
         if len(self._pages) > LIVE_PAGES_MAX:
             oldest_key = next(iter(self._pages))
             del self._pages[oldest_key]
+
+
+class _FollowedRun(NamedTuple):
+    name: str
+    tail: HistoryTail
+    metrics: LiveMetrics
+
+
+class _FollowedReplay(NamedTuple):
+    replay: StartedReplay
+    metrics: LiveMetrics
+
+
+class MetricsSource:
+    """Supplies the metrics of the run in progress, or else those of the latest replay.
+
+    If there is neither, a scrape starts `default_replay`. The class is not thread-safe.
+    """
+
+    def __init__(
+        self, index: RunIndex, pages: LivePages, default_replay: ReplayRequest | None
+    ) -> None:
+        self._index = index
+        self._pages = pages
+        self._default_replay = default_replay
+        self._run: _FollowedRun | None = None
+        self._replay: _FollowedReplay | None = None
+
+    def scrape(self) -> Iterator[Metric]:
+        metrics = self._follow_active_run() or self._follow_replay()
+        return metrics.metric_families() if metrics else no_active_run_metrics()
+
+    def _follow_active_run(self) -> LiveMetrics | None:
+        """Read the new events of the run in progress, if there is one, and return its metrics."""
+        folder = self._index.latest_active_folder()
+        if folder is None:
+            self._run = None
+            return None
+
+        if self._run is None or self._run.name != folder.name:
+            tail = HistoryTail(folder / HISTORY_FILE, skip_damaged=True)
+            self._run = _FollowedRun(folder.name, tail, LiveMetrics(display_name(folder.name)))
+
+        metrics = self._run.metrics
+        try:
+            metrics.observe(self._run.tail.read_new_events())
+        except Refused:  # The run was deleted in the meantime.
+            return None
+        return None if metrics.ended else metrics
+
+    def _follow_replay(self) -> LiveMetrics | None:
+        """Read the due events of the latest replay, if there is one, and return its metrics."""
+        if self._default_replay and self._pages.latest_replay is None:
+            self._pages.start_replay(self._default_replay)
+
+        replay = self._pages.latest_replay
+        if replay is None or not replay.is_experiment:  # The metrics know no other kind of event.
+            return None
+        if self._replay is None or self._replay.replay is not replay:
+            self._replay = _FollowedReplay(replay, LiveMetrics(display_name(replay.name)))
+
+        metrics = self._replay.metrics
+        metrics.observe(replay.reader.read_due_events())
+        was_killed = replay.reader.finished and not metrics.ended  # Its history has no end event.
+        return None if was_killed else metrics

@@ -17,7 +17,7 @@ from lab.report.exports.dashboard import live_dashboard
 from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import render_template
-from lab.results.live import LiveViews
+from lab.results.live import LivePages, MetricsSource, ReplayRequest
 from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, REPORT_FILE, RunIndex, read_run_file
 from lab.results.table import open_pair
 
@@ -32,14 +32,15 @@ REPLAY_SPEED_MAX = 1000.0
 
 
 class ReportSite:
-    """Serves the runs in `index`. `replay` is a run and a speed to replay for `/metrics`.
+    """Serves the runs in `index`. `/metrics` shows `replay` while nothing else is going on.
 
     `answer` is thread-safe. Its lock guards the live views, and serializes slow rendering.
     """
 
-    def __init__(self, index: RunIndex, replay: tuple[str, float] | None = None) -> None:
+    def __init__(self, index: RunIndex, replay: ReplayRequest | None = None) -> None:
         self._index = index
-        self._live = LiveViews(index, replay)
+        self._pages = LivePages(index)
+        self._metrics = MetricsSource(index, self._pages, replay)
         self._lock = threading.Lock()
 
     def answer(self, address: str) -> HttpReply:
@@ -57,42 +58,55 @@ class ReportSite:
             problem = f"{type(error).__name__}: {error}"
             return _error_page(f"This page cannot be created: {problem}", status=500)
 
-    def _route(self, path: str, query: Mapping[str, str]) -> HttpReply | LivePage:  # noqa: PLR0911  # Each route returns.
+    def _route(self, path: str, query: Mapping[str, str]) -> HttpReply | LivePage:
         segments = [unquote(segment, errors="surrogateescape") for segment in path.split("/")[1:]]
-        is_poll = "have" in query  # A live page sends the version that it already has.
-
         match segments:
             case [""]:
                 page = render_template("site.html.j2", None, entries=self._index.list_runs())
                 return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
             case ["metrics"]:
-                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._live.scrape()))
+                return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metrics.scrape()))
             case ["dashboard.json"]:
                 return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
-            case ["runs", name, "replay"]:
-                return self._live.join_replay(name, _parse_replay_speed(query), is_poll=is_poll)
-            case ["runs", name, "report.html"] if is_poll or self._index.awaits_report(name):
-                return self._live.join_run(name)
-            case ["runs", name, file] if file in CONTENT_TYPE_BY_RUN_FILE:
-                content = read_run_file(self._index.require_folder(name), file)
-                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], content)
-            case ["runs", name, part, log] if part == LOGS_FOLDER and _LOG_FILE_NAME.fullmatch(log):
-                content = read_run_file(self._index.require_folder(name), f"{LOGS_FOLDER}/{log}")
-                return HttpReply(200, LOG_CONTENT_TYPE, content)
-            case ["runs", name, part, "report.html"]:
-                content = read_run_file(self._inner_folder(name, part), REPORT_FILE)
-                return HttpReply(200, HTML_CONTENT_TYPE, content)
+            case ["runs", name, *rest] if target := self._route_run(name, rest, query):
+                return target
             case _:
                 return _error_page(f"There is no page {path}.")
 
-    def _inner_folder(self, name: str, part: str) -> Path:
+    def _route_run(
+        self, name: str, segments: list[str], query: Mapping[str, str]
+    ) -> HttpReply | LivePage | None:
+        """Route the segments after `/runs/NAME`, or return None if they name no page."""
+        is_poll = "have" in query  # A live page sends the version that it already has.
+
+        match segments:
+            case ["replay"]:
+                request = ReplayRequest(name, _parse_replay_speed(query))
+                return self._pages.join_replay(request, is_poll=is_poll)
+            case ["report.html"] if is_poll or self._index.awaits_report(name):
+                return self._pages.join_run(name)
+            case [file] if file in CONTENT_TYPE_BY_RUN_FILE:
+                content = read_run_file(self._index.require_folder(name), file)
+                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], content)
+            case [folder, log] if folder == LOGS_FOLDER and _LOG_FILE_NAME.fullmatch(log):
+                content = read_run_file(self._index.require_folder(name), f"{LOGS_FOLDER}/{log}")
+                return HttpReply(200, LOG_CONTENT_TYPE, content)
+            case [test, "report.html"]:
+                content = read_run_file(self._test_folder(name, test), REPORT_FILE)
+                return HttpReply(200, HTML_CONTENT_TYPE, content)
+            case _:
+                return None
+
+    def _test_folder(self, name: str, test: str) -> Path:
         """Return the folder of a result within another one, such as a test of a shipper fix."""
-        folder = RunIndex(self._index.require_folder(name), self._index.clock).folder_of(part)
+        # An index finds only existing subfolders, so a name such as ".." cannot leave the run.
+        tests = RunIndex(self._index.require_folder(name), self._index.clock)
+        folder = tests.folder_of(test)
         if folder is None:
             advice = f"choose one on the page of {name}"
-            raise Refused(f"show {part} of {name}", "it has no such test", advice)
+            raise Refused(f"show {test} of {name}", "it has no such test", advice)
         return folder
 
     def _diff_reply(self, query: Mapping[str, str]) -> HttpReply:

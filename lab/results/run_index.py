@@ -2,6 +2,9 @@
 
 Here a *run* is any kind of stored result. Runs may start, end or be deleted while the site is up,
 so the folder is read again for each request. A run appends its events to a file, its *history*.
+
+There are two signs that a run is still going on: it wrote to its history recently, or its process
+holds the lock that allows only one run on a cluster at a time.
 """
 
 import os
@@ -67,7 +70,7 @@ class RunIndex:
     Args:
         folder: the folder that has a subfolder for each run.
         clock: tells how old a history is.
-        find_locked_runs: returns the folders of the runs whose process holds the lab's lock.
+        find_locked_runs: returns the folders of the runs whose process holds a cluster's lock.
     """
 
     folder: Path
@@ -78,7 +81,8 @@ class RunIndex:
         """Return the runs in progress, and then the others, latest first."""
         # The name of a run's folder begins with its time.
         runs = [self._describe_run(folder) for folder in reversed(self._run_folders())]
-        return sorted(runs, key=lambda run: not run.in_progress)
+        in_progress = [run for run in runs if run.in_progress]
+        return in_progress + [run for run in runs if not run.in_progress]
 
     def folder_of(self, name: str) -> Path | None:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
@@ -94,24 +98,28 @@ class RunIndex:
 
     def awaits_report(self, name: str) -> bool:
         """Return whether a run has no report yet, and its process still seems to be alive."""
-        folder = self.folder / name
+        folder = self.folder / name  # The name is unchecked, so no file is opened here.
         try:
             if (folder / REPORT_FILE).exists():
                 return False
             # A run can be silent for a long time, but it holds the lock until it ends.
-            return self._is_active(folder) or self._holds_lock(folder)
+            return self._wrote_recently(folder) or self._holds_lock(folder)
         except (OSError, ValueError):  # The name comes from a URL, and may not be a valid path.
             return False
 
     def latest_active_folder(self) -> Path | None:
         """Return the folder of the active run that wrote last, or None if no run is active."""
-        written_at_s = {}
-        for folder in reversed(self._run_folders()):  # In a tie, the newer run comes first.
-            # This skips unreadable runs, and compressed ones, which are complete.
+        writes = []
+        for folder in self._run_folders():
+            # `OSError` also skips a compressed run, which is complete and has no plain history.
             with suppress(OSError, LabError):
-                if self._is_active(folder) and read_header(folder):
-                    written_at_s[folder] = _last_write_s(folder)
-        return max(written_at_s, key=lambda folder: written_at_s[folder], default=None)
+                if self._wrote_recently(folder) and _has_header(folder):
+                    writes.append((_last_write_s(folder), folder))
+        if not writes:
+            return None
+
+        _, latest = max(writes)  # In a tie, the name decides, which begins with the run's time.
+        return latest
 
     def _run_folders(self) -> list[Path]:
         main_files = {kind.main_file for kind in table.KINDS}
@@ -121,7 +129,7 @@ class RunIndex:
             folders.update(subfolders_with_file(main_file, self.folder))
         return sorted(folders)
 
-    def _is_active(self, folder: Path) -> bool:
+    def _wrote_recently(self, folder: Path) -> bool:
         age_s = self.clock.utc().timestamp() - _last_write_s(folder)
         return age_s <= ACTIVE_HISTORY_AGE_S_MAX
 
@@ -153,6 +161,10 @@ def read_run_file(folder: Path, file: str) -> bytes:
 
     cause = f"the run {display_name(folder.name)} has no such file"
     raise Refused(f"show {file}", cause, "choose one from the list")
+
+
+def _has_header(folder: Path) -> bool:
+    return bool(read_header(folder))
 
 
 def _last_write_s(folder: Path) -> float:

@@ -34,10 +34,8 @@ def open_result(folder: Path) -> StoredResult:
 
 def require_run(folder: Path) -> None:
     """Raise `Refused` unless the result is an experiment's run, and not a shipper test or fix."""
-    kind = kind_of(folder)
-    if kind is not JudgedRun:
-        what = f"read {folder} as the run of an experiment"
-        raise Refused(what, f"it is a {kind.title}", kind.next_step(folder))
+    if kind_of(folder) is not JudgedRun:
+        raise _not_a_run(folder)
 
 
 def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
@@ -47,7 +45,11 @@ def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
         Refused: one of them cannot be read, or their kinds differ.
     """
     if kind_of(first) is not kind_of(second):
-        # At least one of the two is not a run, and its error says what it is instead.
-        require_run(first)
-        require_run(second)
+        raise _not_a_run(second if kind_of(first) is JudgedRun else first)
     return open_result(first), open_result(second)
+
+
+def _not_a_run(folder: Path) -> Refused:
+    kind = kind_of(folder)
+    what = f"read {folder} as the run of an experiment"
+    return Refused(what, f"it is a {kind.title}", kind.next_step(folder))

@@ -112,6 +112,11 @@ class LivePage:
             page_json = b"null" if has_current_page else self._page_json
             return HttpReply(200, JSON_CONTENT_TYPE, b'{"page":%b,%b}' % (page_json, self._update))
 
+    def refresh(self) -> None:
+        """Read the run's new events, as a request for the page would."""
+        with self._run.lock:
+            self._refresh(self._run.clock.now_s())
+
     def count_viewers(self) -> int:
         """Return how many viewers still follow the run, and so do not have the final report yet."""
         with self._run.lock:

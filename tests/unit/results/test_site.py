@@ -17,6 +17,7 @@ from lab.history.history import HISTORY_FILE
 from lab.report.serve.live_metrics import LiveMetrics
 from lab.report.serve.live_page import HttpReply
 from lab.report.template import TEMPLATE_FOLDER
+from lab.results.live import ReplayRequest
 from lab.results.routes import ReportSite
 from lab.results.run_index import ACTIVE_HISTORY_AGE_S_MAX, RunIndex
 from tests.support import histories
@@ -192,7 +193,7 @@ def test_killed_run_is_not_reported_as_active(site: ReportSite, runs: Path) -> N
 
 def test_a_replay_serves_metrics_from_the_first_scrape_until_its_end(runs: Path) -> None:
     clock = FakeClock()
-    site = ReportSite(RunIndex(runs, clock), ("20260111T000000Z-cascade", 10.0))
+    site = ReportSite(RunIndex(runs, clock), ReplayRequest("20260111T000000Z-cascade", 10.0))
     assert metrics(site)["cascade_lab_run_phase"] == {"steady": 1.0}
     clock.sleep(8)
     site.answer(
