@@ -21,7 +21,7 @@ from lab.checkers.links.table import LINKS
 from lab.core.errors import LabError, Refused
 from lab.report.run.terminal import link_lines
 from lab.shippers.planning.request import ShipperRequest
-from lab.studies.single_run import RunRequest
+from lab.studies.single_run import RunRequest, RunsOn
 
 
 class CascadeLabFixture:
@@ -125,9 +125,9 @@ class CascadeLabFixture:
         self._reaper = None
 
     def _run_experiment(self, request: RunRequest) -> api.Run:
-        if request.world != "sim":
+        if request.runs_on is not RunsOn.SIMULATOR:
             _refuse_parallel_tests("run an experiment on containers")
-        if request.is_on_kind:
+        if request.runs_on is RunsOn.KIND:
             self._prepare_cluster()
         return api.execute_run_request(request)
 

@@ -36,7 +36,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     console: LabConsole,
     target: "RemoteTarget | None" = None,
     *,
-    first: SizingRecord | None = None,
+    sizing_to_follow: SizingRecord | None = None,
     has_next_run: bool = False,
 ) -> JudgedRun:
     """Run the experiment, judge it and write the report.
@@ -49,7 +49,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
             `format_run_command` returns.
         console: shows the progress.
         target: an existing cluster to use instead of kind.
-        first: the sizing of the run on kind that this run is compared with.
+        sizing_to_follow: the sizing of the run on kind that this run is compared with.
         has_next_run: the command makes another run on kind after this one.
 
     Raises:
@@ -66,7 +66,12 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
 
     if target is None:
         return kind_runner.run(
-            experiment, out, command, console, first=first, has_next_run=has_next_run
+            experiment,
+            out,
+            command,
+            console,
+            sizing_to_follow=sizing_to_follow,
+            has_next_run=has_next_run,
         )
 
     # Refuse a bad folder now, and not after the installation.

@@ -83,7 +83,7 @@ def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     """Replace this machine's calibration, and print the nodes' CPU use and the corrections."""
     from lab.backends.kind import calibration  # noqa: PLC0415
     from lab.sizing.corrections import Corrections, can_calibrate, reference_experiment  # noqa: PLC0415
-    from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
+    from lab.sizing.machine_values import backlog_and_consul_values  # noqa: PLC0415
 
     load_settings = [f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}"]
     is_usual_load = can_calibrate(load_experiment("cascade", load_settings))
@@ -93,7 +93,7 @@ def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     measured = calibration.calibrate(console)
     use = measured.use if is_usual_load else calibration.measure_use(console, load_settings)
 
-    corrections = Corrections(values_for_line_cost(measured)).describe(reference_experiment())
+    corrections = Corrections(backlog_and_consul_values(measured)).describe(reference_experiment())
     console.text(
         f"An app node uses {use.app_cores:.3f} cores without faults, and the core node "
         f"{use.core_cores:.3f} ({pods} pods, {requests_per_s:.3g} requests/s)."

@@ -33,12 +33,13 @@ from lab.core import screen
 from lab.core.files import write_atomically
 from lab.experiments.load import read_source
 from lab.live.console import LabConsole, terminal
-from lab.studies.edge import answer, exports, search
+from lab.studies.edge import answer, exports
+from lab.studies.edge.arguments import SHIPPER_SEARCH_RANGE, parse_search, shipper_settings
+from lab.studies.edge.bisection import runs_max_per_arm
 from lab.studies.edge.edges import LimitEdge, edges_of
 from lab.studies.edge.on_containers import ContainerSearch, describe_duration
 from lab.studies.edge.page import render_edge_page
-from lab.studies.edge.result import Grade, SearchResult, Trial
-from lab.studies.edge.shipper import SHIPPER_SEARCH_RANGE, shipper_settings
+from lab.studies.edge.result import Grade, SearchResult, SearchRun
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
@@ -153,11 +154,11 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
     # The loader needs the folder only for a built-in experiment, whose name is known already.
     builtin_folder = out or _default_folder(experiment, shipper, world, target)
     loader = ExperimentLoader(source, settings)
-    loader = loader.continuing(plan, parse_variants((), plan.arms), builtin_folder)
-    spec = SearchSpec.parse(plan, loader, at_least)
+    loader = loader.with_stored_experiments(plan, parse_variants((), plan.arms), builtin_folder)
+    spec = parse_search(plan, loader, at_least)
     _refuse_unsupported_range(spec, world, existing_cluster=target is not None)
 
-    experiments = {arm: spec.experiment(arm) for arm in spec.arms}
+    experiments = {arm: spec.load_experiment(arm) for arm in spec.arms}
     name = experiments[spec.arms[0]].name
     folder = out or _default_folder(name, shipper, world, target)
     study = Study("edge search", folder, spec.plan, experiments)
@@ -165,7 +166,7 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
 
     console = terminal(on_stderr=as_json)
     runner = container_runner(study, loader, console, target)
-    study.check_folder(console, dry_run=dry_run)
+    study.claim_folder(console, dry_run=dry_run)
     if dry_run:
         _print_plan(spec, study, runner, console)
         return
@@ -183,7 +184,9 @@ def _run_search(
     """Search on containers, or in the simulator if there is no runner."""
     publish = partial(_write_result_files, name, spec, study.folder)
     if not runner:
-        return search.search_in_simulator(spec, study, study.folder, console, publish)
+        from lab.studies.edge.in_simulator import search_in_simulator  # noqa: PLC0415
+
+        return search_in_simulator(spec, study, study.folder, console, publish)
     with runner:
         return ContainerSearch(spec, study, runner, console, publish).run()
 
@@ -213,12 +216,12 @@ def _refuse_unsupported_range(spec: SearchSpec, world: str, *, existing_cluster:
 def _print_plan(
     spec: SearchSpec, study: Study, runner: "ContainerRunner | None", console: LabConsole
 ) -> None:
-    verb = "continue" if study.has_runs() else "start"
+    verb = "continue" if study.has_finished_runs() else "start"
     span = f"from {spec.axis.harmless:g} to {spec.axis.harmful:g}"
     console.text(f"This would {verb} a search of {spec.field} {span} in {study.folder}.")
     if runner:
         console.text(f"{describe_duration(spec)} The plan for the harmful end of the range:")
-        runner.print_plan(spec.experiments_at(spec.axis.harmful), spec.runs_max)
+        runner.print_plan(spec.experiments_at(spec.axis.harmful), runs_max_per_arm(spec))
 
 
 def _write_result_files(
@@ -237,12 +240,24 @@ def _print_results(
     for result in results:
         sentences = answer.describe_result(result)
         console.text(f"{result.arm}: {sentences}" if result.arm else sentences)
-        console.line(*screen.table(answer.attempt_rows(result), "  ", console.columns))
+        console.line(*screen.table(_attempt_rows(result), "  ", console.columns))
         if hint := answer.describe_hint(result):
             console.details(f"  {hint}")
 
     console.line(f"page: {folder / 'edge.html'}")
     console.next_steps(*_next_steps(spec, results[0], folder))
+
+
+def _attempt_rows(search: SearchResult) -> list[list[str]]:
+    """Return the tried values by outcome, in table rows such as `["lost nodes", "125, 170"]`."""
+    rows = []
+    for edge in edges_of(search):
+        for grade in Grade:
+            values = [entry.value for entry in edge.attempts_with(grade)]
+            if values:
+                listed = ", ".join(f"{value:g}" for value in search.axis.sort(values))
+                rows.append([edge.describe_grade(grade), listed])
+    return rows
 
 
 def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tuple[str, str]]:
@@ -261,7 +276,7 @@ def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tu
     return [(command, f"try the settings of {description} on containers")]
 
 
-def _most_telling_run(result: SearchResult) -> tuple[Trial, str]:
+def _most_telling_run(result: SearchResult) -> tuple[SearchRun, str]:
     """Return the mildest harmful run, or else the last run, and words that name it."""
     for edge in edges_of(result):
         failed = "broke a limit" if isinstance(edge, LimitEdge) else "lost nodes"

@@ -30,10 +30,11 @@ from lab.core.formatting import pluralize
 from lab.experiments.load import read_source
 from lab.experiments.runbook_files import runbook_names
 from lab.live.console import LabConsole, terminal
+from lab.studies.attempts import RUN_ATTEMPTS_MAX
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
 from lab.studies.study import Study
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, StudyPlan, location_of, parse_variants
+from lab.studies.sweep.plan import StudyPlan, location_of, parse_variants
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
@@ -165,7 +166,7 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
     variants = parse_variants(plan.varied, plan.arms)
 
     common_changes = changes_for_existing_cluster(source, settings) if target else settings
-    loader = ExperimentLoader(source, common_changes).continuing(plan, variants, out)
+    loader = ExperimentLoader(source, common_changes).with_stored_experiments(plan, variants, out)
     experiments = {variant: loader.load(variant.settings) for variant in variants}
     study = Study("sweep", out, plan, experiments)
     _refuse_unsupported_sweep(study, world, scheduler, existing_cluster=target is not None)
@@ -173,7 +174,7 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
 
     console = terminal()
     runner = container_runner(study, loader, console, target)
-    study.check_folder(console, dry_run=dry_run)
+    study.claim_folder(console, dry_run=dry_run)
     if dry_run:
         _print_plan(study, runner, repeat, console)
     else:
@@ -241,11 +242,15 @@ def _run_sweep(
         from lab.studies.sweep.on_containers import ContainerSweep  # noqa: PLC0415
 
         with runner:
-            unknown = ContainerSweep(study, runner, rounds, console).run(stop_early=stop_early)
+            unknown = ContainerSweep(study, runner, rounds, console).run(
+                stop_when_decided=stop_early
+            )
     else:
         from lab.studies.sweep.in_simulator import SimulatedSweep  # noqa: PLC0415
 
-        unknown = SimulatedSweep(study, rounds, console, scheduler).run(stop_early=stop_early)
+        unknown = SimulatedSweep(study, rounds, console, scheduler).run(
+            stop_when_decided=stop_early
+        )
 
     if unknown:
         console.text(

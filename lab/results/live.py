@@ -134,7 +134,6 @@ class MetricsSource:
         return metrics.metric_families() if metrics else no_active_run_metrics()
 
     def _follow_active_run(self) -> LiveMetrics | None:
-        """Read the new events of the run in progress, if there is one, and return its metrics."""
         folder = self._index.latest_active_folder()
         if folder is None:
             self._run = None
@@ -152,7 +151,6 @@ class MetricsSource:
         return None if metrics.ended else metrics
 
     def _follow_replay(self) -> LiveMetrics | None:
-        """Read the due events of the latest replay, if there is one, and return its metrics."""
         if self._default_replay and self._pages.latest_replay is None:
             self._pages.start_replay(self._default_replay)
 

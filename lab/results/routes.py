@@ -70,10 +70,10 @@ class ReportSite:
                 return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
-            case ["runs", name, *rest] if target := self._route_run(name, rest, query):
-                return target
+            case ["runs", name, *rest]:
+                return self._route_run(name, rest, query) or _no_such_page(path)
             case _:
-                return _error_page(f"There is no page {path}.")
+                return _no_such_page(path)
 
     def _route_run(
         self, name: str, segments: list[str], query: Mapping[str, str]
@@ -128,6 +128,10 @@ def _parse_replay_speed(query: Mapping[str, str]) -> float:
 
     cause = f"speed must be a number from {REPLAY_SPEED_MIN:g} to {REPLAY_SPEED_MAX:g}"
     raise Refused("replay the run", cause, f"replay?speed={REPLAY_SPEED_DEFAULT:g}")
+
+
+def _no_such_page(path: str) -> HttpReply:
+    return _error_page(f"There is no page {path}.")
 
 
 def _error_page(why: str, status: int = 404) -> HttpReply:

@@ -109,16 +109,14 @@ class RunIndex:
 
     def latest_active_folder(self) -> Path | None:
         """Return the folder of the active run that wrote last, or None if no run is active."""
-        writes = []
+        writes: list[tuple[float, Path]] = []
         for folder in self._run_folders():
             # `OSError` also skips a compressed run, which is complete and has no plain history.
             with suppress(OSError, LabError):
-                if self._wrote_recently(folder) and _has_header(folder):
+                if self._wrote_recently(folder) and read_header(folder) != {}:
                     writes.append((_last_write_s(folder), folder))
-        if not writes:
-            return None
-
-        _, latest = max(writes)  # In a tie, the name decides, which begins with the run's time.
+        # In a tie, the folder's name decides, which begins with the run's time.
+        _, latest = max(writes, default=(0.0, None))
         return latest
 
     def _run_folders(self) -> list[Path]:
@@ -161,10 +159,6 @@ def read_run_file(folder: Path, file: str) -> bytes:
 
     cause = f"the run {display_name(folder.name)} has no such file"
     raise Refused(f"show {file}", cause, "choose one from the list")
-
-
-def _has_header(folder: Path) -> bool:
-    return bool(read_header(folder))
 
 
 def _last_write_s(folder: Path) -> float:

@@ -46,7 +46,7 @@ class BacklogWriter:
     def _start_writing(self) -> None:
         # With limited CPU, a shipper with a disk queue would starve the nodes before Kafka returns.
         if self.sizing:
-            self.sizing.lift()
+            self.sizing.guard.lift()
 
         stop_at_s = self.origin_s + self.plan.rest_at_s
         self.load.start_backlog(self.plan.extra_lines, stop_at_s - self.recorder.now_s())
@@ -54,7 +54,7 @@ class BacklogWriter:
     def _stop_writing(self) -> None:
         self.load.stop_backlog()
         if self.sizing:
-            self.sizing.restore()
+            self.sizing.guard.restore()
 
     def _count_written_lines(self) -> int:
         tallies = parse_tallies(self.cluster.nodes.read_counter_files())

@@ -35,8 +35,7 @@ from lab.runner.sidecar_limit import SidecarLimit
 from lab.runner.steady import SETTLE_TIMEOUT_S, STEADY_PERIODS_MAX, SteadyStateCheck
 from lab.runner.timeline import TimelineStep, next_step, timeline, timeline_end_s
 from lab.runner.world import World
-from lab.sizing.loop import SIZING_S_MAX
-from lab.sizing.node_sizing import NodeSizing
+from lab.sizing.node_sizing import SIZING_S_MAX, NodeSizing
 
 POLL_S = 0.5
 """The runner checks for a reason to stop at this interval. A signal ends the sleep at once."""
@@ -162,7 +161,7 @@ class Phases:
         self._wait_until(steady_since_s + self.experiment.steady_s)
         self._await_steady_state()
         if self.world.sizing:
-            self.world.sizing.verify()
+            self.world.sizing.guard.verify()
         self._end_phase(settings=self.world.facts().get("settings"))
 
     def _apply_limits(self, run_s_max: float) -> float:
@@ -337,6 +336,6 @@ class Phases:
     def _require_caps_and_faults(self) -> None:
         """Abort the run if another process has removed its caps or healed its faults."""
         if self.world.sizing:
-            self.world.sizing.require_caps()
+            self.world.sizing.guard.require_caps()
         self.injector.abort_if_healed_elsewhere()
         self._next_caps_check_monotonic_s = self.clock.now_s() + CAPS_POLL_S

@@ -1,7 +1,8 @@
 """Sets the planned CPU caps on the running nodes, and checks that the kernel has them.
 
-A *cap* is a cgroup's CPU quota in cores, and 0 means no cap. The *app nodes* run the workload, and
-the *core node* runs Kafka and Consul's servers.
+A *cap* is a cgroup's CPU quota in cores, which the kernel enforces in each *period*. The *app
+nodes* run the workload, and the *core node* runs Kafka and Consul's servers. The experiment's
+`Shape` has the app nodes' period, and says whether each is *pinned* to one CPU.
 
 Docker or systemd can change a node's cgroup at any time. A run would then test other nodes than its
 experiment describes, so the lab reads the caps back, and aborts the run if they differ.
@@ -20,9 +21,52 @@ CAP_TOLERANCE = 0.01
 """The share by which a cap may differ from the plan. The kernel keeps a quota in microseconds,
 which is much more exact."""
 
+_NO_CAP = 0.0
+
+
+class CapGuard:
+    """Keeps a run's final caps in place. Call `keep` before `verify` or `restore`."""
+
+    def __init__(self, cluster: ManagedCluster) -> None:
+        self._cluster = cluster
+        self._kept: tuple[CpuCaps, Shape] | None = None
+        self._is_lifted = False
+
+    def keep(self, caps: CpuCaps, shape: Shape) -> None:
+        self._kept = (caps, shape)
+
+    def planned_caps(self) -> dict[str, float]:
+        """Return each node's cap in cores, or nothing before `keep` and while caps are lifted."""
+        if self._kept is None or self._is_lifted:
+            return {}
+
+        caps, _ = self._kept
+        app_caps = dict.fromkeys(self._cluster.app_nodes, caps.app_cap_cores)
+        return {self._cluster.core: caps.core_cap_cores, **app_caps}
+
+    def verify(self) -> None:
+        """Raise `Aborted` if another process has changed a cap or the pinning."""
+        assert self._kept is not None
+        verify_caps(self._cluster, *self._kept)
+
+    def require_caps(self) -> None:
+        """Raise `Aborted` if another process has removed the cap of an app node."""
+        if not self._is_lifted:
+            _require_app_nodes_capped(self._cluster)
+
+    def lift(self) -> None:
+        """Remove the caps of the app nodes until `restore`."""
+        self._is_lifted = True
+        self._cluster.cap(dict.fromkeys(self._cluster.app_nodes, _NO_CAP))
+
+    def restore(self) -> None:
+        assert self._kept is not None
+        apply_caps(self._cluster, *self._kept)
+        self._is_lifted = False
+
 
 def apply_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> None:
-    """Cap the nodes and Consul's servers until `remove_cpu_limits`, and verify the result."""
+    """Cap the nodes and Consul's servers, and verify the result."""
     cluster.cap(dict.fromkeys(cluster.app_nodes, caps.app_cap_cores), shape.cap_period_s)
     cluster.cap({cluster.core: caps.core_cap_cores})
     if caps.consul_cap_cores:
@@ -37,26 +81,19 @@ def verify_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[st
     Raises:
         Aborted: a cap, a period or the pinning is not as planned.
     """
-    limits = {}
-    problems: list[str] = []
+    nodes = {
+        node: cluster.nodes.cpu_settings(node) for node in cluster.nodes_with_role("core", "app")
+    }
+    servers = _read_consul_servers(cluster) if caps.consul_cap_cores else {}
 
-    for node in cluster.nodes_with_role("core", "app"):
-        actual = cluster.nodes.cpu_settings(node)
-        limits[node] = _to_limits(actual)
+    problems: list[str] = []
+    for node, actual in nodes.items():
         if node == cluster.core:
             problems += _cap_problems(node, actual, caps.core_cap_cores, CAP_PERIOD_S)
-            continue
-
-        problems += _cap_problems(node, actual, caps.app_cap_cores, shape.cap_period_s)
-        cores = len(actual.cpus)
-        if shape.pinned and cores > 1:
-            problems.append(f"{node} is not pinned: it may use {cores} cores instead of one")
-
-    if caps.consul_cap_cores:
-        for server, cgroup in cluster.nodes.consul_cgroups(cluster.core).items():
-            actual = cluster.nodes.cpu_settings(cluster.core, cgroup)
-            limits[server] = _to_limits(actual)
-            problems += _cap_problems(server, actual, caps.consul_cap_cores, CONSUL_CAP_PERIOD_S)
+        else:
+            problems += _app_node_problems(node, actual, caps.app_cap_cores, shape)
+    for server, actual in servers.items():
+        problems += _cap_problems(server, actual, caps.consul_cap_cores, CONSUL_CAP_PERIOD_S)
 
     if problems:
         raise Aborted(
@@ -64,15 +101,18 @@ def verify_caps(cluster: ManagedCluster, caps: CpuCaps, shape: Shape) -> dict[st
             "; ".join(problems),
             "run it again, and do not use `docker update` or `systemctl daemon-reload` meanwhile",
         )
-    return limits
+    return {name: _to_limits(actual) for name, actual in (nodes | servers).items()}
 
 
-def require_any_caps(cluster: ManagedCluster) -> None:
-    """Check that each app node has a cap of any size, because an operator's action may raise it.
+def _read_consul_servers(cluster: ManagedCluster) -> dict[str, CpuSettings]:
+    return {
+        server: cluster.nodes.cpu_settings(cluster.core, cgroup)
+        for server, cgroup in cluster.nodes.consul_cgroups(cluster.core).items()
+    }
 
-    Raises:
-        Aborted: a cap is gone.
-    """
+
+def _require_app_nodes_capped(cluster: ManagedCluster) -> None:
+    # The size of a cap is not checked, because a runbook may raise it during the run.
     try:
         uncapped = [
             node for node in cluster.app_nodes if not cluster.nodes.cpu_settings(node).cap_cores
@@ -94,10 +134,17 @@ def _to_limits(actual: CpuSettings) -> NodeLimits:
     return NodeLimits(cap_cores=cap_cores, period_s=actual.period_s, cpus=actual.cpus)
 
 
+def _app_node_problems(
+    node: str, actual: CpuSettings, cap_cores: float, shape: Shape
+) -> Iterator[str]:
+    yield from _cap_problems(node, actual, cap_cores, shape.cap_period_s)
+    if shape.pinned and len(actual.cpus) > 1:
+        yield f"{node} is not pinned: it may use {len(actual.cpus)} cores instead of one"
+
+
 def _cap_problems(
     name: str, actual: CpuSettings, cap_cores: float, period_s: float
 ) -> Iterator[str]:
-    """Yield a clause if a cgroup does not have the planned cap, or else the planned period."""
     if not math.isclose(actual.cap_cores, cap_cores, rel_tol=CAP_TOLERANCE):
         planned = f"{cap_cores:g} cores"
         if actual.cap_cores:

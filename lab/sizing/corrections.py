@@ -1,11 +1,12 @@
 """Decides which fields of an experiment the lab may adapt to a machine, and changes them.
 
 A *correction* is a new value for one field. For example, a machine that ships log lines faster gets
-a larger `workload.backlog_s`. Corrections are computed for the experiment `cascade`, the
-*reference*. Another experiment gets only those that cannot cancel what it tests.
+a larger `workload.backlog_s`. Corrections are computed for the *reference* experiment, `cascade`.
+An experiment that sets `shape.cap_multiple: 4` to test larger nodes gets no correction of that
+field, because the correction would undo the test.
 
-To save time, Kafka pauses only for `outage_s`, while the pods write the logs of a much longer
-outage, the *backlog*. That is a *time-lapse*. A *multiple* is a CPU cap divided by the use at rest.
+A *time-lapse* is a short outage (`outage_s`) in which the pods write the logs of a long one
+(`workload.backlog_s`).
 """
 
 import functools
@@ -22,29 +23,18 @@ from lab.experiments.locations import Location, parse_location
 from lab.experiments.time_lapse import FLOOD_S
 from lab.experiments.traits import calibration_key
 
-# The fields that a correction can change
-PODS = "workload.pods"
-REQUESTS = "workload.requests_per_s"
-WATCHES = "workload.watches"
-BACKLOG = "workload.backlog_s"
-OUTAGE = "outage_s"
-CAP_MULTIPLE = "shape.cap_multiple"
-CONSUL_MULTIPLE = "shape.consul_cap_multiple"
+PODS_FIELD = "workload.pods"
+REQUESTS_FIELD = "workload.requests_per_s"
+WATCHES_FIELD = "workload.watches"
+BACKLOG_FIELD = "workload.backlog_s"
+OUTAGE_FIELD = "outage_s"
+CAP_MULTIPLE_FIELD = "shape.cap_multiple"
+CONSUL_MULTIPLE_FIELD = "shape.consul_cap_multiple"
 
-_TIME_LAPSE_FIELDS = frozenset({BACKLOG, OUTAGE})
+_TIME_LAPSE_FIELDS = frozenset({BACKLOG_FIELD, OUTAGE_FIELD})
 
-STEADY_PHASE_ONLY = (
-    "faults=[]",
-    "remedies=[]",
-    "limits=[]",
-    "expected={verdict: held}",
-    "outage_s=0",
-    "flood_s=0",
-    "recovery_s=0",
-    "metastable_after_s=0",
-    "workload.backlog_s=0",
-)
-"""With these overrides, a run only sizes its nodes."""
+_PLATFORM_SECTIONS = ("components", "consul", "kafka", "neighbour", "clusters")
+"""These sections of an experiment decide what runs beside the workload."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +52,7 @@ class Corrections:
     def kept_by_user(self, experiment: Experiment) -> list[str]:
         """Return the fields that the user has set to another value than their correction.
 
-        The user's value stays. The two fields of the time-lapse are never listed.
+        The user is warned of these. The time-lapse is left out, so any outage can be chosen freely.
         """
         paths = experiment.user_set.intersection(self.values) - _TIME_LAPSE_FIELDS
         return sorted(path for path in paths if self.values[path] != read_field(experiment, path))
@@ -87,26 +77,26 @@ class Corrections:
         """Yield a clause for each change that `apply` makes to the experiment, with its reason."""
         values = self.allowed_in(experiment).values
 
-        if PODS in values:
+        if PODS_FIELD in values:
             yield (
-                f"{values[PODS]:g} pods run instead of {experiment.workload.pods}, "
+                f"{values[PODS_FIELD]:g} pods run instead of {experiment.workload.pods}, "
                 "because more would need too many cores"
             )
-        if CAP_MULTIPLE in values:
+        if CAP_MULTIPLE_FIELD in values:
             asked = experiment.shape.cap_multiple
             yield (
-                f"{CAP_MULTIPLE} is {values[CAP_MULTIPLE]:g} instead of {asked:g}, "
+                f"{CAP_MULTIPLE_FIELD} is {values[CAP_MULTIPLE_FIELD]:g} instead of {asked:g}, "
                 "because larger nodes would need too many cores"
             )
-        if CONSUL_MULTIPLE in values:
+        if CONSUL_MULTIPLE_FIELD in values:
             yield (
-                f"{CONSUL_MULTIPLE} is {values[CONSUL_MULTIPLE]:g}, "
+                f"{CONSUL_MULTIPLE_FIELD} is {values[CONSUL_MULTIPLE_FIELD]:g}, "
                 "because this machine answers blocking queries faster than others"
             )
-        if BACKLOG in values:
-            change = f"the outage leaves the logs of {long_duration(values[BACKLOG])}"
-            if OUTAGE in values:
-                change += f", and takes {values[OUTAGE]:g} s"
+        if BACKLOG_FIELD in values:
+            change = f"the outage leaves the logs of {long_duration(values[BACKLOG_FIELD])}"
+            if OUTAGE_FIELD in values:
+                change += f", and takes {values[OUTAGE_FIELD]:g} s"
             yield f"{change}, for a flood of about {FLOOD_S:g} s"
 
 
@@ -118,21 +108,22 @@ def reference_experiment() -> Experiment:
 
 def needs_calibration(experiment: Experiment) -> bool:
     """Return whether measuring this machine's cost of a log line could change the experiment."""
-    has_many_pods = experiment.workload.pods > reference_experiment().workload.pods
-    if has_many_pods and may_correct(experiment, PODS):
+    # The calibration also tells how many pods fit, but they never drop below the reference's.
+    may_lose_pods = experiment.workload.pods > reference_experiment().workload.pods
+    if may_lose_pods and may_correct(experiment, PODS_FIELD):
         return True
-    return may_correct(experiment, BACKLOG) or may_correct(experiment, CONSUL_MULTIPLE)
+    return may_correct(experiment, BACKLOG_FIELD) or may_correct(experiment, CONSUL_MULTIPLE_FIELD)
 
 
 def can_calibrate(experiment: Experiment) -> bool:
-    """Return whether the experiment's nodes run the same load as those of `cascade`.
+    """Return whether a run can measure the cost of a log line, which needs the reference's load."""
+    return _steady_load(experiment) == _steady_load(reference_experiment())
 
-    Only then can a run of the experiment measure the cost of a log line.
-    """
-    for name in ("components", "consul", "kafka", "neighbour", "clusters"):
-        if getattr(experiment, name) != getattr(reference_experiment(), name):
-            return False
-    return calibration_key(experiment) == calibration_key(reference_experiment())
+
+def _steady_load(experiment: Experiment) -> list[object]:
+    platform = [getattr(experiment, section) for section in _PLATFORM_SECTIONS]
+    load_settings = calibration_key(experiment)  # For example, "workload.pods=10 ...".
+    return [*platform, load_settings]
 
 
 def may_correct(experiment: Experiment, path: str) -> bool:
@@ -143,19 +134,27 @@ def may_correct(experiment: Experiment, path: str) -> bool:
     if not (shape.capped and shape.pinned and shape.adapt):
         return False
 
-    # The lab leaves alone what the user tests: a value from `--set`, and a time-lapse or a
-    # multiple that differs from that of `cascade`.
-    if path in experiment.user_set:
+    if path in experiment.user_set:  # The value comes from `--set`.
         return False
+
     if path in _TIME_LAPSE_FIELDS:
-        user_set_either = BACKLOG in experiment.user_set or OUTAGE in experiment.user_set
-        return not user_set_either and _has_same_time_lapse(experiment, reference_experiment())
+        return _may_correct_time_lapse(experiment)
     if path.startswith("shape."):
         return read_field(experiment, path) == read_field(reference_experiment(), path)
+    return _may_correct_load(experiment)
 
-    # `PODS`, `REQUESTS` and `WATCHES` remain, which only change together.
+
+def _may_correct_time_lapse(experiment: Experiment) -> bool:
+    """Return whether neither the user nor the experiment has chosen a time-lapse of its own."""
+    if not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set):
+        return False
+    return _has_same_time_lapse(experiment, reference_experiment())
+
+
+def _may_correct_load(experiment: Experiment) -> bool:
+    """Return whether the pods may change, and with them their requests and watches."""
     churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)
-    return PODS not in experiment.user_set and not churns_pods
+    return PODS_FIELD not in experiment.user_set and not churns_pods
 
 
 def read_field(experiment: Experiment, path: str) -> float:

@@ -4,54 +4,62 @@ The *backlog* is the logs that pile up while Kafka is paused, given in seconds o
 *flood* lasts from Kafka's return until the sidecars have shipped them. The sidecars need
 `line_cpu_s` for each line, and get the CPU that is left below their node's limit, its *cap*.
 
-A backlog is returned as settings, together with a pause that is long enough to write it, for
-example `{"workload.backlog_s": 900, "outage_s": 60}`.
+To save time, the pause is much shorter than the backlog, and the pods write faster meanwhile.
 """
+
+from typing import NamedTuple
 
 from lab.experiments.experiment import Experiment
 from lab.experiments.model import BACKLOG_S_MAX
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.sizing import CpuCaps
-from lab.sizing.corrections import BACKLOG, OUTAGE, Corrections, reference_experiment
+from lab.sizing.corrections import BACKLOG_FIELD, OUTAGE_FIELD, reference_experiment
 from lab.sizing.measure import CpuUse
 
 APP_NODES = 5
 """The number of app nodes in the lab's cluster (kind-config.yaml)."""
-SYSTEM_LOSS_SHARE = 0.85
-"""In a flood, the sidecars get about this share of the CPU that kubelet and runtime use at rest."""
+SYSTEM_CPU_YIELDED_SHARE = 0.85
+"""Pods have a far higher CPU weight than kubelet and runtime. So in a flood, the sidecars also get
+about this share of what those use at rest."""
 
 
-def backlog_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> dict[str, float]:
-    """Return the backlog that `cascade` ships in `FLOOD_S` under this cap of an app node."""
+class BacklogPlan(NamedTuple):
+    """Holds a backlog, and a pause of Kafka that is long enough for the pods to write it."""
+
+    backlog_s: float
+    pause_s: float
+
+    def by_field(self) -> dict[str, float]:
+        return {BACKLOG_FIELD: self.backlog_s, OUTAGE_FIELD: self.pause_s}
+
+
+def plan_backlog(wanted_s: float) -> BacklogPlan:
+    """Round a backlog to 10 s, keep it within its bounds, and add a pause that fits."""
+    usual_pause_s = reference_experiment().outage_s
+    shortest_s = 2 * usual_pause_s
+    backlog_s = min(BACKLOG_S_MAX, max(shortest_s, round(wanted_s, -1)))
+    return BacklogPlan(backlog_s, pause_s=max(usual_pause_s, shortest_pause_s(backlog_s)))
+
+
+def backlog_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> BacklogPlan:
+    """Return the backlog that the reference experiment ships in `FLOOD_S` under this cap."""
     backlog_lines = FLOOD_S * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
 
     workload = reference_experiment().workload
     written_lines_per_s = workload.requests_per_s * workload.lines_per_request
-    return _values_for_backlog(backlog_lines / written_lines_per_s)
+    return plan_backlog(backlog_lines / written_lines_per_s)
 
 
-def backlog_for_final_caps(
+def backlog_for_run(
     requested: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
-) -> dict[str, float]:
-    """Return the backlog for the final caps of a run."""
-    # If the user asked for larger or smaller caps, the backlog must not follow and cancel that.
+) -> BacklogPlan:
+    """Return the backlog for the caps that a run has got, except as far as the user chose them.
+
+    A user who doubles `cap_multiple` tests larger nodes against the same backlog. So the backlog is
+    then planned for half of the cap.
+    """
     requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
     return backlog_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
-
-
-def backlog_for_same_flood(
-    earlier: Corrections, cap_factor: float, slowdown: float
-) -> dict[str, float]:
-    """Return the backlog whose flood lasts as long as that of an earlier run.
-
-    Args:
-        earlier: the corrections of that run. Without a backlog in them, the result is empty.
-        cap_factor: this run's cap divided by that run's.
-        slowdown: how many times as slow the machine is now.
-    """
-    if BACKLOG not in earlier.values:
-        return {}
-    return _values_for_backlog(earlier.values[BACKLOG] * cap_factor / slowdown)
 
 
 def planned_length_s(
@@ -66,15 +74,6 @@ def planned_length_s(
 
 def _shipped_lines_per_s(cap_cores: float, use: CpuUse, line_cpu_s: float) -> float:
     """Return how fast all sidecars together work off a backlog, on top of their steady load."""
-    spare_cores = cap_cores - use.app_cores + SYSTEM_LOSS_SHARE * use.system_cores
-    return APP_NODES * spare_cores / line_cpu_s
-
-
-def _values_for_backlog(backlog_s: float) -> dict[str, float]:
-    """Round a backlog to 10 s, make it at least two pauses long, and add a pause that fits."""
-    usual_pause_s = reference_experiment().outage_s
-    backlog_s = max(2 * usual_pause_s, round(backlog_s, -1))
-    backlog_s = min(BACKLOG_S_MAX, backlog_s)
-
-    pause_s = max(usual_pause_s, shortest_pause_s(backlog_s))
-    return {BACKLOG: backlog_s, OUTAGE: pause_s}
+    unused_cores = cap_cores - use.app_cores
+    yielded_cores = SYSTEM_CPU_YIELDED_SHARE * use.system_cores
+    return APP_NODES * (unused_cores + yielded_cores) / line_cpu_s

@@ -24,8 +24,9 @@ WRITING_S = 8.0
 """Locust, the load generator, gets this long to cause the burst (loadtests/backlog.py)."""
 LOCUST_START_S = 4.0
 """Locust needs up to this long before it begins."""
-SHIPPING_S_MAX = 60
-"""The sidecars get this long to ship the burst. After that, only the shipped part counts."""
+POLL_INTERVAL_S = 1.0
+SHIPPING_POLLS_MAX = 60
+"""The sidecars get a minute to ship the burst."""
 WAITING_BYTES_PER_POD_MAX = 25_000
 """The burst counts as shipped at this level, which is two seconds of a pod's steady logging."""
 
@@ -80,13 +81,7 @@ def measure_burst(
         load.stop_backlog()
     after = _await_shipping(cluster, wait, before.pods)
 
-    # Assume that the steady load had the same rates during the burst as before it.
-    duration_ratio = (after.at_s - before.at_s) / (before.at_s - steady_from.at_s)
-    steady_lines = duration_ratio * (before.shipped_lines - steady_from.shipped_lines)
-    steady_cpu_s = duration_ratio * (before.cpu_s - steady_from.cpu_s)
-    lines = after.shipped_lines - before.shipped_lines - steady_lines
-    cpu_s = after.cpu_s - before.cpu_s - steady_cpu_s
-
+    lines, cpu_s = _beyond_steady_load(steady_from, before, after)
     if lines < LINES_PER_POD_MIN * before.pods or cpu_s <= 0:
         raise Aborted(
             "measure what a log line costs",
@@ -94,14 +89,30 @@ def measure_burst(
             f"with {cpu_s:.1f} s of CPU",
             "read locust.log in the run's folder, and run it again",
         )
-    return Burst(lines=min(planned_lines, round(lines)), line_cpu_s=cpu_s / lines)
+
+    # The run's totals leave the burst out, and must not lose more lines than were ordered.
+    burst_lines = min(planned_lines, round(lines))
+    return Burst(burst_lines, line_cpu_s=cpu_s / lines)
 
 
 def _await_shipping(cluster: PlatformCluster, wait: Wait, pods: int) -> SidecarTotals:
-    """Poll each second until the burst is shipped or the time is up. Return the last counters."""
-    for _ in range(SHIPPING_S_MAX):
+    """Poll until the burst is shipped or the polls are used up, and return the last counters."""
+    for _ in range(SHIPPING_POLLS_MAX):
         totals = SidecarTotals.read(cluster)
         if totals.waiting_bytes <= WAITING_BYTES_PER_POD_MAX * pods:
-            break
-        wait(1.0)
-    return totals
+            return totals
+        wait(POLL_INTERVAL_S)
+    return totals  # The time is up, so only the shipped part counts.
+
+
+def _beyond_steady_load(
+    steady_from: SidecarTotals, before: SidecarTotals, after: SidecarTotals
+) -> tuple[float, float]:
+    """Return the lines and CPU seconds from `before` to `after`, less the earlier steady rates."""
+    duration_ratio = (after.at_s - before.at_s) / (before.at_s - steady_from.at_s)
+    steady_lines = duration_ratio * (before.shipped_lines - steady_from.shipped_lines)
+    steady_cpu_s = duration_ratio * (before.cpu_s - steady_from.cpu_s)
+
+    lines = after.shipped_lines - before.shipped_lines
+    cpu_s = after.cpu_s - before.cpu_s
+    return lines - steady_lines, cpu_s - steady_cpu_s

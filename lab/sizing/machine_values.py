@@ -1,4 +1,4 @@
-"""Derives from a calibration the values that fit an experiment to this machine.
+"""Derives from a calibration the values that adapt an experiment to this machine.
 
 A *calibration* has the CPU time for shipping one log line, and the nodes' CPU use under the
 experiment `cascade`. The *app nodes* run the workload and the *core node* runs Kafka and Consul.
@@ -9,15 +9,16 @@ The functions measure nothing. They return new values by field, such as `{"workl
 """
 
 from lab.experiments.experiment import Experiment
-from lab.experiments.model import WATCHES_MAX
+from lab.experiments.model import WATCHES_MAX, Workload
 from lab.sizing import flood
+from lab.sizing.budget import cores_for_caps, most_nodes_on_one_cpu
 from lab.sizing.calibration import Calibration
-from lab.sizing.caps import CORE_MULTIPLE, cores_for_caps, nodes_per_core
+from lab.sizing.caps import CORE_NODE_MULTIPLE
 from lab.sizing.corrections import (
-    CONSUL_MULTIPLE,
-    PODS,
-    REQUESTS,
-    WATCHES,
+    CONSUL_MULTIPLE_FIELD,
+    PODS_FIELD,
+    REQUESTS_FIELD,
+    WATCHES_FIELD,
     may_correct,
     reference_experiment,
 )
@@ -34,12 +35,11 @@ REFERENCE_LINES_PER_S = 1450.0
 second if it gets as much CPU as the idle core node uses."""
 SPEEDUP_MIN = 1.5
 """A smaller speedup is ignored, because calibrations of one machine differ by up to a third."""
-CONSUL_LEADER_MULTIPLE = 1.5
-"""Consul's idle leader uses this multiple of the servers' mean. The rest of its cap is left for the
-blocking queries."""
+IDLE_LEADER_MULTIPLE = 1.5
+"""Consul's idle leader uses this many times the mean use of all its servers."""
 
 
-def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
+def backlog_and_consul_values(calibration: Calibration) -> dict[str, float]:
     """Return the backlog of `cascade`, the pause to write it, and the cap of Consul's servers.
 
     Other loads and shippers get the same values, because values of their own would cancel the
@@ -47,24 +47,31 @@ def values_for_line_cost(calibration: Calibration) -> dict[str, float]:
     """
     use = calibration.use
     app_cap_cores = reference_experiment().shape.cap_multiple * use.app_cores
-    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s)
+    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s).by_field()
 
-    # Caps follow the idle use. If real work is cheap compared with that, the same multiple buys
-    # more work than on the reference machine. A log line serves as the sample of real work.
-    lines_per_s = use.core_cores / calibration.line_cpu_s
-    speedup = lines_per_s / REFERENCE_LINES_PER_S
+    speedup = _machine_speedup(calibration)
     if speedup >= SPEEDUP_MIN:
-        values[CONSUL_MULTIPLE] = _consul_multiple(speedup)
+        values[CONSUL_MULTIPLE_FIELD] = _consul_multiple(speedup)
     return values
 
 
-def _consul_multiple(speedup: float) -> float:
-    """Shrink the spare part of Consul's cap, so that its blocking queries take the usual time.
+def _machine_speedup(calibration: Calibration) -> float:
+    """Return how many times as much work the same multiple buys as on the reference machine.
 
-    With a speedup of 3, the usual multiple of 1.5 + 1.5 becomes 1.5 + 1.5 / 3 = 2.
+    A cap follows the idle use, but the cost of real work does not, and a log line is a sample of
+    real work. An idle use of 0.29 cores buys 2,900 lines a second at 0.1 ms each: a speedup of 2.
     """
-    spare_multiple = reference_experiment().shape.consul_cap_multiple - CONSUL_LEADER_MULTIPLE
-    return round(CONSUL_LEADER_MULTIPLE + spare_multiple / speedup, 2)
+    lines_per_s = calibration.use.core_cores / calibration.line_cpu_s
+    return lines_per_s / REFERENCE_LINES_PER_S
+
+
+def _consul_multiple(speedup: float) -> float:
+    """Shrink the part of a server's cap that is left for queries, so they take the usual time.
+
+    Of the usual multiple of 3, the idle leader needs half. A speedup of 3 cuts the rest to 0.5.
+    """
+    for_queries = reference_experiment().shape.consul_cap_multiple - IDLE_LEADER_MULTIPLE
+    return round(IDLE_LEADER_MULTIPLE + for_queries / speedup, 2)
 
 
 def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) -> dict[str, float]:
@@ -74,22 +81,26 @@ def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) 
     """
     workload = experiment.workload
     pods = _most_pods_that_fit(experiment, use, host_cores)
-    if pods == workload.pods or not may_correct(experiment, PODS):
+    if pods == workload.pods or not may_correct(experiment, PODS_FIELD):
         return {}
 
-    # `watches` is the number of blocking queries, which Consul answers when a service changes.
-    if workload.own_services:
-        # One pod's change must wake as many blocking queries as before.
-        watches = workload.watches * (pods / workload.pods)
-    else:
-        # All queries watch one service, and each answer is smaller with fewer pods.
-        watches = workload.watches * (workload.pods / pods)
-
     return {
-        PODS: pods,
-        REQUESTS: round(workload.requests_per_s * pods / workload.pods, 2),
-        WATCHES: min(WATCHES_MAX, round(watches)),
+        PODS_FIELD: pods,
+        REQUESTS_FIELD: round(workload.requests_per_s * pods / workload.pods, 2),
+        WATCHES_FIELD: min(WATCHES_MAX, round(_scaled_watches(workload, pods))),
     }
+
+
+def _scaled_watches(workload: Workload, pods: int) -> float:
+    """Return the number of long polls on Consul for which a pod's change costs as much as before.
+
+    If each pod is a service of its own, its change answers only its share of the polls, so half the
+    pods need half the polls. If all pods form one service, it answers every poll with a list of all
+    pods, so half the pods need twice the polls.
+    """
+    if workload.own_services:
+        return workload.watches * (pods / workload.pods)
+    return workload.watches * (workload.pods / pods)
 
 
 def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) -> int:
@@ -98,7 +109,7 @@ def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) ->
     fewest_pods = reference_experiment().workload.pods
 
     pods = experiment.workload.pods
-    while not _caps_fit(experiment, pods, use, host_cores):
+    while not _has_room_for(experiment, pods, use, host_cores):
         next_lower_pods = (pods - 1) // nodes * nodes  # With 5 nodes: 23, 20, 15, 10.
         if next_lower_pods < fewest_pods:
             break
@@ -106,20 +117,27 @@ def _most_pods_that_fit(experiment: Experiment, use: CpuUse, host_cores: int) ->
     return pods
 
 
-def _caps_fit(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -> bool:
-    """Estimate the nodes' use with this many pods, and return whether their caps would fit."""
+def _has_room_for(experiment: Experiment, pods: int, use: CpuUse, host_cores: int) -> bool:
     nodes = _app_node_count(experiment)
-    usual_pods = reference_experiment().workload.pods
+    estimate = _estimate_use(use, pods, nodes)
+    app_cap = experiment.shape.cap_multiple * estimate.app_cores
+    core_node_cap = CORE_NODE_MULTIPLE * estimate.core_cores
 
-    # An app node's use grows with its own pods, and that of the core node with all pods.
-    pods_per_node_factor = pods / nodes / (usual_pods / APP_NODES)
-    app_cores = use.app_cores * (1 + APP_GROWTH * (pods_per_node_factor - 1))
-    core_cores = use.core_cores * (1 + CORE_GROWTH * (pods / usual_pods - 1))
+    fits_one_cpu = most_nodes_on_one_cpu(nodes, pods, host_cores) * app_cap <= 1
+    fits_machine = nodes * app_cap + core_node_cap <= cores_for_caps(experiment, host_cores)
+    return fits_one_cpu and fits_machine
 
-    cap_cores = experiment.shape.cap_multiple * app_cores
-    if nodes_per_core(nodes, pods, host_cores) * cap_cores > 1:
-        return False  # The nodes that are pinned to the same core need more than that core.
-    return nodes * cap_cores + CORE_MULTIPLE * core_cores <= cores_for_caps(experiment, host_cores)
+
+def _estimate_use(calibrated: CpuUse, pods: int, nodes: int) -> CpuUse:
+    """Scale the use: an app node's grows with its own pods, and the core node's with all pods."""
+    calibrated_pods = reference_experiment().workload.pods
+    calibrated_pods_per_node = calibrated_pods / APP_NODES
+    more_on_a_node = (pods / nodes) / calibrated_pods_per_node - 1
+    more_in_total = pods / calibrated_pods - 1
+    return CpuUse(
+        app_cores=calibrated.app_cores * (1 + APP_GROWTH * more_on_a_node),
+        core_cores=calibrated.core_cores * (1 + CORE_GROWTH * more_in_total),
+    )
 
 
 def _app_node_count(experiment: Experiment) -> int:

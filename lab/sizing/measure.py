@@ -77,18 +77,18 @@ def measure_window(
     duration_s = cluster.clock.now_s() - begin_s
 
     uses = {node: _use_between(nodes_before[node], nodes_after[node]) for node in nodes_after}
-    core = uses.pop(cluster.core)
+    core_node = uses.pop(cluster.core)
     apps = uses.values()
-    consul_cores = [
+    server_uses = [
         (consul_after_s[cgroup] - consul_before_s[cgroup]) / duration_s for cgroup in consul_cgroups
     ]
     return CpuUse(
         app_cores=fmean(app.cores for app in apps),
         system_cores=fmean(app.system_cores for app in apps),
-        core_cores=core.cores,
-        core_throttled_share=core.throttled_share,
-        consul_cores=fmean(consul_cores) if consul_cores else 0.0,
-        consul_leader_cores=max(consul_cores, default=0.0),
+        core_cores=core_node.cores,
+        core_throttled_share=core_node.throttled_share,
+        consul_cores=fmean(server_uses) if server_uses else 0.0,
+        consul_leader_cores=max(server_uses, default=0.0),
     )
 
 
@@ -107,6 +107,7 @@ def _use_between(first: _Reading, last: _Reading) -> _NodeUse:
     duration_s = last.at_s - first.at_s
 
     used_s = after.used_s - before.used_s
+    # The pods have no counter until the kubelet creates their cgroup, and have used nothing.
     pods_used_s = (after.pods_used_s or 0.0) - (before.pods_used_s or 0.0)
     periods = after.periods - before.periods
     throttled_periods = after.throttled_periods - before.throttled_periods
@@ -130,8 +131,10 @@ def is_level(first: CpuUse, last: CpuUse) -> bool:
     return abs(last.app_cores - first.app_cores) <= LEVEL_SHARE * last.app_cores
 
 
-def await_idle(cluster: PlatformCluster, progress: Progress) -> None:
+def await_use_stops_falling(cluster: PlatformCluster, progress: Progress) -> None:
     """Wait until the app nodes' use has stopped falling after the start of the pods.
+
+    Unlike `is_level`, this accepts a rising use.
 
     Raises:
         Aborted: the app nodes' use is still falling after `SETTLE_TIMEOUT_S`.

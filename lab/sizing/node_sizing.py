@@ -1,4 +1,4 @@
-"""Sizes the nodes of one run, and keeps their CPU caps until the run ends.
+"""Sizes the nodes of one run, so that the experiment loads them equally on any machine.
 
 A node's *cap* is its CPU limit, a *multiple* of its use at rest. The *calibration* measures the CPU
 time for shipping one log line. From both follow *corrections* to the experiment, above all the
@@ -8,25 +8,61 @@ time for shipping one log line. From both follow *corrections* to the experiment
 """
 
 from collections.abc import Callable, Mapping
-from dataclasses import replace
+from enum import Enum, auto
 from statistics import median
+from typing import NamedTuple
 
 from lab.checkers.speed import describe_change
 from lab.core.protocols import LoadGenerator
 from lab.experiments.experiment import Experiment
-from lab.history.sizing import CpuCaps, MachineCheck, SizingFigures, SizingRecord
+from lab.history.sizing import MachineCheck, SizingFigures, SizingRecord
 from lab.platform.cluster import ManagedCluster
 from lab.probes.speed import SpeedProbe
 from lab.sizing import flood
 from lab.sizing.calibration import Calibration, load_calibration, save_calibration
-from lab.sizing.cgroup_caps import apply_caps, require_any_caps, verify_caps
-from lab.sizing.corrections import CAP_MULTIPLE, Corrections, can_calibrate, needs_calibration
-from lab.sizing.fit import values_for_line_cost
+from lab.sizing.caps import CappedUse, CapPlanner
+from lab.sizing.cgroup_caps import CapGuard, verify_caps
+from lab.sizing.corrections import (
+    BACKLOG_FIELD,
+    CAP_MULTIPLE_FIELD,
+    Corrections,
+    can_calibrate,
+    needs_calibration,
+)
 from lab.sizing.line_cost import SidecarTotals, measure_burst
-from lab.sizing.loop import CappedUse, Reporter, SizingLoop
+from lab.sizing.loop import Reporter, SizingLoop
+from lab.sizing.machine_values import backlog_and_consul_values
 from lab.sizing.measure import CpuUse, Wait
 
-_NO_CAP = 0.0
+SIZING_S_MAX = 760.0
+"""The runner allows `NodeSizing.settle` to lengthen the steady phase by this time."""
+
+_FloodFigures = dict[str, float | None]
+"""The fields of `SizingFigures` that say how the flood was planned."""
+
+
+class _WorkTimes(NamedTuple):
+    earlier_ms: float
+    now_ms: float
+
+
+class _Mode(Enum):
+    """Says where a run gets its caps and its backlog."""
+
+    CALIBRATED = auto()  # Its own caps, and a backlog that is computed for them.
+    GIVEN_BACKLOG = auto()  # Its own caps, and the backlog that it starts with.
+    SAME_FLOOD = auto()  # Its own caps at an earlier run's multiple, and an equally long flood.
+    SAME_CAPS = auto()  # The caps and the backlog of an earlier run.
+
+
+def _choose_mode(requested: Experiment, inherited: SizingRecord) -> _Mode:
+    if inherited.caps:
+        return _Mode.SAME_CAPS
+    if inherited.sizing:
+        return _Mode.SAME_FLOOD
+    if needs_calibration(requested) and can_calibrate(requested):
+        return _Mode.CALIBRATED
+    return _Mode.GIVEN_BACKLOG
 
 
 class NodeSizing:
@@ -35,16 +71,15 @@ class NodeSizing:
     Args:
         cluster: the nodes.
         requested: the experiment without its corrections.
-        inherited: what is known in advance. With `caps`, the run adopts those of an earlier run.
-            With only `sizing`, it keeps that run's multiple and the length of its flood. With
-            neither, it is sized on its own.
+        inherited: the corrections to start with, and any earlier run's sizing to follow.
         machine: identifies the machine of a calibration.
         console: shows the steps and the corrections.
         require_disk: raises if the backlog of an experiment does not fit the nodes' disk.
 
     Attributes:
         experiment: the experiment with the corrections so far.
-        uses_calibration: whether this run plans its backlog from the cost of a line.
+        guard: keeps the final caps in place for the rest of the run.
+        speed_probe: times a fixed piece of work. The runner samples it with the other probes.
         burst_lines: the lines that the calibration wrote, which the run's totals leave out.
         record: the result for the history, which is empty until `settle` returns.
     """
@@ -65,18 +100,23 @@ class NodeSizing:
         self._console = console
         self._require_disk = require_disk
 
+        self._mode = _choose_mode(requested, inherited)
         self._corrections = Corrections(inherited.calibrated_values)
-        self._are_caps_lifted = False
-        self._follows_other_run = bool(inherited.caps or inherited.sizing)
 
-        self.uses_calibration = False
-        if not self._follows_other_run:
-            self.uses_calibration = needs_calibration(requested) and can_calibrate(requested)
+        self.guard = CapGuard(cluster)
         self.experiment = self._corrections.apply(requested)
         self.calibration = load_calibration(machine)
         self.speed_probe = SpeedProbe(cluster.nodes.fixed_work_cpu_s)
         self.burst_lines = 0
         self.record = SizingRecord()
+
+    @property
+    def uses_calibration(self) -> bool:
+        return self._mode is _Mode.CALIBRATED
+
+    def is_settled(self) -> bool:
+        """Return whether the nodes have got their CPU weights and their final caps."""
+        return self.record.caps is not None
 
     def settle(
         self, load: LoadGenerator, wait: Wait, record_event: Callable[..., object]
@@ -87,99 +127,45 @@ class NodeSizing:
             LabError: the requested caps cannot be reached, or the backlog does not fit the disk.
         """
         steady_from = SidecarTotals.read(self._cluster)
-        fixed_caps = self._inherited.caps
-        loop = SizingLoop(
-            self._cluster,
-            self.experiment,
-            self._console,
-            wait,
-            record_event,
-            may_lower_multiple=not self._follows_other_run,
-        )
-
-        use = loop.warm_up()
-        if fixed_caps is None:
-            use = loop.await_fit(use)
-        if self.uses_calibration:
+        use = self._warm_up(self._new_loop(wait, record_event))
+        if self._mode is _Mode.CALIBRATED:
             calibration = self._calibrate(use, load, wait, steady_from)
-            self._correct(values_for_line_cost(calibration))
+            self._correct_experiment(backlog_and_consul_values(calibration))
 
         # The pods get their high CPU weight only now. With it, a core that the warm-up or the
         # calibration saturates would starve the kubelets, and its nodes would be lost.
         self._cluster.set_cpu_weights(self.experiment.shape.pods_weight)
+        final = self._set_caps(self._new_loop(wait, record_event), use)
 
-        loop = replace(loop, experiment=self.experiment)  # It may have new corrections.
-        final = loop.adopt(fixed_caps, use) if fixed_caps else loop.adjust(use)
-        if final.target_multiple != self.experiment.shape.cap_multiple:
-            self._correct({CAP_MULTIPLE: final.target_multiple})
-
-        figures = final.figures().model_copy(update={"fixed": fixed_caps is not None})
-        figures = self._adapt_backlog(final, figures)
+        flood_figures = self._plan_backlog(final)
         self._require_disk(self.experiment)
 
-        self.record = self._make_record(final.caps, figures)
+        self.record = self._make_record(final, flood_figures)
+        self.guard.keep(final.caps, self.experiment.shape)
         self._print_corrections()
-        if fixed_caps:
+        if self._mode is _Mode.SAME_CAPS:
             self._warn_of_changed_speed()
         return self.experiment
 
-    def verify(self) -> None:
-        """Check all caps and the pinning again, just before the first fault.
+    def _new_loop(self, wait: Wait, record_event: Callable[..., object]) -> SizingLoop:
+        """Return a loop for the experiment with the corrections so far."""
+        is_on_its_own = self._mode in (_Mode.CALIBRATED, _Mode.GIVEN_BACKLOG)
+        planner = CapPlanner(self._cluster, self.experiment, may_lower_multiple=is_on_its_own)
+        return SizingLoop(
+            self._cluster, self.experiment, planner, self._console, wait, record_event
+        )
 
-        Raises:
-            Aborted: another process has changed one of them.
-        """
-        verify_caps(self._cluster, self._caps, self.experiment.shape)
-
-    def require_caps(self) -> None:
-        """Check quickly that the app nodes still have caps, unless `lift` has removed them.
-
-        Raises:
-            Aborted: another process has removed a cap.
-        """
-        if not self._are_caps_lifted:
-            require_any_caps(self._cluster)
-
-    def lift(self) -> None:
-        """Remove the caps of the app nodes until `restore`."""
-        self._are_caps_lifted = True
-        self._cluster.cap(dict.fromkeys(self._cluster.app_nodes, _NO_CAP))
-
-    def restore(self) -> None:
-        """Set the caps of the steady phase again.
-
-        Raises:
-            Aborted: a node does not have its cap afterwards.
-        """
-        apply_caps(self._cluster, self._caps, self.experiment.shape)
-        self._are_caps_lifted = False
-
-    def is_settled(self) -> bool:
-        """Return whether the nodes have got their weights and their final caps."""
-        return self.record.caps is not None
-
-    def planned_caps(self) -> dict[str, float]:
-        """Return each node's cap in cores, or nothing before `settle` and while caps are lifted."""
-        if self._are_caps_lifted or not self.is_settled():
-            return {}
-
-        app_caps = dict.fromkeys(self._cluster.app_nodes, self._caps.app_cap_cores)
-        return {self._cluster.core: self._caps.core_cap_cores, **app_caps}
-
-    @property
-    def _caps(self) -> CpuCaps:
-        assert self.record.caps is not None
-        return self.record.caps
-
-    def _correct(self, values: Mapping[str, float]) -> None:
-        """Add corrections, and derive `experiment` from the requested one again."""
+    def _correct_experiment(self, values: Mapping[str, float]) -> None:
         self._corrections = Corrections({**self._corrections.values, **values})
         self.experiment = self._corrections.apply(self._requested)
+
+    def _warm_up(self, loop: SizingLoop) -> CpuUse:
+        use = loop.warm_up()
+        return use if self._mode is _Mode.SAME_CAPS else loop.await_fit(use)
 
     def _calibrate(
         self, use: CpuUse, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals
     ) -> Calibration:
-        """Return the stored calibration if it fits this use, or else measure and store one."""
         if self.calibration and self.calibration.fits(use):
             return self.calibration
 
@@ -192,53 +178,66 @@ class NodeSizing:
         save_calibration(self.calibration)
         return self.calibration
 
-    def _adapt_backlog(self, final: CappedUse, figures: SizingFigures) -> SizingFigures:
-        """Correct the backlog for the final caps, and return `figures` with the planned flood."""
-        caps = final.caps
-        if self.uses_calibration and self.calibration:
-            line_cpu_s = self.calibration.line_cpu_s
-            self._correct(
-                flood.backlog_for_final_caps(self._requested, caps, final.use, line_cpu_s)
-            )
-            flood_s = flood.planned_length_s(self.experiment, caps, final.use, line_cpu_s)
-            return figures.model_copy(update={"line_cpu_s": line_cpu_s, "planned_flood_s": flood_s})
+    def _set_caps(self, loop: SizingLoop, use: CpuUse) -> CappedUse:
+        """Set the final caps, and correct the experiment if their multiple had to be lowered."""
+        if self._inherited.caps:
+            return loop.adopt(self._inherited.caps, use)
 
-        # Any other single run, and a run with the caps of an earlier one, keeps its backlog.
-        earlier = self._inherited.sizing
-        if earlier is None or self._inherited.caps is not None:
-            return figures
+        final = loop.adjust(use)
+        if final.target_multiple != self.experiment.shape.cap_multiple:
+            self._correct_experiment({CAP_MULTIPLE_FIELD: final.target_multiple})
+        return final
 
-        # This run has caps of its own, but must get the same flood as the earlier run.
-        cap_factor = caps.app_cap_cores / earlier.app_cap_cores
-        self._correct(flood.backlog_for_same_flood(self._corrections, cap_factor, self._slowdown()))
-        return figures.model_copy(update={"planned_flood_s": earlier.planned_flood_s})
+    def _plan_backlog(self, final: CappedUse) -> _FloodFigures:
+        if self._mode is _Mode.CALIBRATED and self.calibration:
+            return self._plan_calibrated_backlog(final, self.calibration.line_cpu_s)
+        if self._mode is _Mode.SAME_FLOOD and self._inherited.sizing:
+            return self._plan_same_flood(final, earlier=self._inherited.sizing)
+        return {}
 
-    def _slowdown(self) -> float:
-        """Return how many times as slow the machine is as in the earlier run, or 1 if unknown."""
-        recent_ms = list(self.speed_probe.recent_ms)
+    def _plan_calibrated_backlog(self, final: CappedUse, line_cpu_s: float) -> _FloodFigures:
+        backlog = flood.backlog_for_run(self._requested, final.caps, final.use, line_cpu_s)
+        self._correct_experiment(backlog.by_field())
+
+        flood_s = flood.planned_length_s(self.experiment, final.caps, final.use, line_cpu_s)
+        return {"line_cpu_s": line_cpu_s, "planned_flood_s": flood_s}
+
+    def _plan_same_flood(self, final: CappedUse, earlier: SizingFigures) -> _FloodFigures:
+        """Scale the earlier run's backlog up for a larger cap, and down for a slower machine."""
+        if BACKLOG_FIELD in self._corrections.values:
+            cap_factor = final.caps.app_cap_cores / earlier.app_cap_cores
+            times = self._work_times()
+            slowdown = times.now_ms / times.earlier_ms if times else 1.0
+            backlog_s = self._corrections.values[BACKLOG_FIELD] * cap_factor / slowdown
+            self._correct_experiment(flood.plan_backlog(backlog_s).by_field())
+        return {"planned_flood_s": earlier.planned_flood_s}
+
+    def _work_times(self) -> _WorkTimes | None:
+        """Return the speed probe's time in the earlier run and now, if both are known."""
         earlier_ms = self._inherited.caps_host_work_ms
-        if not recent_ms or not earlier_ms:
-            return 1.0
-        return median(recent_ms) / earlier_ms
+        recent_ms = list(self.speed_probe.recent_ms)
+        return _WorkTimes(earlier_ms, median(recent_ms)) if earlier_ms and recent_ms else None
 
-    def _make_record(self, caps: CpuCaps, figures: SizingFigures) -> SizingRecord:
+    def _make_record(self, final: CappedUse, flood_figures: _FloodFigures) -> SizingRecord:
         """Read the limits back from the nodes, which raises if they differ, and record them."""
-        node_limits = verify_caps(self._cluster, caps, self.experiment.shape)
+        node_limits = verify_caps(self._cluster, final.caps, self.experiment.shape)
+        keeps_caps = self._mode is _Mode.SAME_CAPS
 
-        # The earlier run's speeds are recorded only if its caps are in use.
-        speeds = self._inherited if self._inherited.caps else SizingRecord()
+        # With these fields, the checkers tell whether the machine's speed spoils a comparison.
+        passed_on = {"is_compared", "control_flood_slowdown"}
+        if keeps_caps:
+            passed_on |= {"caps_host_work_ms", "caps_flood_host_work_ms"}
+
         return SizingRecord(
-            caps=caps,
-            sizing=figures,
+            caps=final.caps,
+            sizing=final.figures().model_copy(update={"fixed": keeps_caps, **flood_figures}),
             machine_check=MachineCheck(nodes=node_limits),
             cpu_weights=self._cluster.cpu_weights(),
+            # All values for this machine, and then those that the experiment has taken.
             calibrated_values=dict(self._corrections.values),
             corrections=dict(self._corrections.allowed_in(self._requested).values),
             correction_reasons=list(self._corrections.describe(self._requested)),
-            caps_host_work_ms=speeds.caps_host_work_ms,
-            caps_flood_host_work_ms=speeds.caps_flood_host_work_ms,
-            control_flood_slowdown=self._inherited.control_flood_slowdown,
-            is_compared=self._inherited.is_compared,
+            **self._inherited.model_dump(include=passed_on),
         )
 
     def _print_corrections(self) -> None:
@@ -253,8 +252,8 @@ class NodeSizing:
 
     def _warn_of_changed_speed(self) -> None:
         """Warn if the caps that were taken from an earlier run no longer suit the machine."""
-        change = describe_change(reference_ms=1.0, work_ms=self._slowdown())  # Only a ratio counts.
-        if change:
+        times = self._work_times()
+        if times and (change := describe_change(times.earlier_ms, times.now_ms)):
             self._console.text(
                 f"warning: the machine is {change} as in the run that set the caps. "
                 "If that lasts, this run may end without a verdict; "

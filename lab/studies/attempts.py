@@ -6,13 +6,18 @@ The latest attempt has the run's folder, such as `01-rsyslog`. Earlier ones are 
 """
 
 import re
+from dataclasses import asdict
 from pathlib import Path
 from urllib.parse import quote
 
 from lab.checkers.verdict import Verdict
 from lab.history.history import HISTORY_FILE
-from lab.history.sizing import read_sizing
+from lab.history.sizing import SizingRecord, read_sizing
 from lab.report.sweep.attempts import Attempt, RunSizing
+
+RUN_ATTEMPTS_MAX = 3
+"""A run whose verdict is unknown is tried this often. A cause that outlasts three runs needs the
+user's attention."""
 
 EARLIER_ATTEMPT = re.compile(r"(?:unknown|broken)-(?P<number>\d+)-(?P<run>.+)")
 
@@ -26,13 +31,13 @@ def stored_verdict(folder: Path) -> Verdict | None:
 
 
 def completed_verdict(folder: Path) -> Verdict | None:
-    """Return the verdict in a run's folder, but only if the run reached its end."""
+    """Return the verdict in a run's folder, but only if the run was not cut short."""
     verdict = stored_verdict(folder)
     return verdict if verdict and verdict.status == "completed" else None
 
 
 def has_conclusive_run(folder: Path) -> bool:
-    """Return whether a run's folder has a completed run whose verdict is not unknown."""
+    """Return whether a run's folder has a completed run that tells if the platform held."""
     verdict = completed_verdict(folder)
     return verdict is not None and verdict.verdict != "unknown"
 
@@ -43,7 +48,7 @@ def rename_earlier_attempt(folder: Path) -> None:
         return
 
     prefix = "unknown" if completed_verdict(folder) else "broken"
-    number = max(_number_by_earlier_attempt(folder).values(), default=0) + 1
+    number = max((number for number, _ in _earlier_attempts(folder)), default=0) + 1
     folder.rename(folder.with_name(f"{prefix}-{number}-{folder.name}"))
 
 
@@ -55,8 +60,7 @@ def run_name(attempt_folder: Path) -> str:
 
 def attempt_folders(folder: Path) -> list[Path]:
     """Return the folders of all attempts of the run in `folder`, oldest first."""
-    numbers = _number_by_earlier_attempt(folder)
-    folders = sorted(numbers, key=lambda attempt: numbers[attempt])
+    folders = [attempt_folder for _, attempt_folder in _earlier_attempts(folder)]
     if folder.is_dir():
         folders.append(folder)
     return folders
@@ -79,26 +83,31 @@ def read_attempts(folder: Path, name: str, round_number: int) -> list[Attempt]:
     return attempts
 
 
-def _number_by_earlier_attempt(folder: Path) -> dict[Path, int]:
-    numbers = {}
-    for sibling in sorted(folder.parent.glob("*-*-*")):
+def _earlier_attempts(folder: Path) -> list[tuple[int, Path]]:
+    """Return the number and the folder of each renamed attempt of a run, oldest first."""
+    attempts = []
+    for sibling in folder.parent.glob("*"):
         match = EARLIER_ATTEMPT.fullmatch(sibling.name)
         if match and match["run"] == folder.name:
-            numbers[sibling] = int(match["number"])
-    return numbers
+            attempts.append((int(match["number"]), sibling))
+    return sorted(attempts)
 
 
 def _read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
-    """Return an attempt's CPU caps, its backlog of logs, and the end of its steady phase."""
+    """Return an attempt's cells for the tables, such as `{"app_cap_cores": 0.24, ...}`."""
     try:
         record, steady_end_s = read_sizing(folder / HISTORY_FILE)
     except (OSError, EOFError, ValueError):
         return {}  # An aborted attempt may have no history, or only a part of a line.
 
-    # "sizing" has the caps and the CPU use under them. An older history has only "caps".
-    settings = record.to_settings()
-    sizing = dict(settings.get("sizing", settings.get("caps", {})))
+    cells = _caps_and_use(record)
     if verdict and verdict.backlog:
-        sizing["backlog_s"] = verdict.backlog.asked_s
-    sizing["steady_end_s"] = steady_end_s
-    return sizing
+        cells["backlog_s"] = verdict.backlog.asked_s
+    cells["steady_end_s"] = steady_end_s
+    return cells
+
+
+def _caps_and_use(record: SizingRecord) -> dict[str, object]:
+    if record.sizing:
+        return record.sizing.model_dump(exclude_none=True, exclude_unset=True)
+    return asdict(record.caps) if record.caps else {}  # An older history has only the caps.

@@ -40,7 +40,7 @@ def estimate_run_s(experiment: Experiment) -> float:
     return setup_s + experiment.steady_s + timeline_end_s(experiment) - _skipped_s(experiment)
 
 
-def estimate_images_min(experiments: Sequence[Experiment]) -> int:
+def estimate_image_minutes(experiments: Sequence[Experiment]) -> int:
     """Return the minutes in which the lab's own cluster gets the images that these runs lack."""
     from lab.backends.kind import prepare  # noqa: PLC0415
     from lab.images.duration import estimate_missing_images_s  # noqa: PLC0415
@@ -57,24 +57,28 @@ def describe_minutes(experiments: Iterable[Experiment], *, on_kind: bool = True)
     Runs that can end at any moment get `up to`, and so do runs `on_kind` that lack images.
     """
     runs = list(experiments)
-    runs_min = round(sum(map(estimate_run_s, runs)) / 60)
+    run_minutes = round(sum(map(estimate_run_s, runs)) / 60)
 
-    images_min = estimate_images_min(runs) if on_kind else 0
-    if images_min:
-        return f"up to {runs_min + images_min} minutes ({images_min} to pull or build images first)"
-    if any(run.hold or run.recovery_ends_early for run in runs):
-        return f"up to {runs_min} minutes"
-    return f"about {runs_min} minutes"
+    image_minutes = estimate_image_minutes(runs) if on_kind else 0
+    if image_minutes:
+        total = run_minutes + image_minutes
+        return f"up to {total} minutes ({image_minutes} to pull or build images first)"
+
+    # The user ends a run with `hold`, and the platform's state ends one that recovers early.
+    may_end_any_time = any(run.hold or run.recovery_ends_early for run in runs)
+    if may_end_any_time:
+        return f"up to {run_minutes} minutes"
+    return f"about {run_minutes} minutes"
 
 
-def announce_run(experiment: Experiment, *, on_kind: bool) -> str:
+def describe_run_duration(experiment: Experiment, *, on_kind: bool) -> str:
     """Return a text on how long one run takes, and how much longer if it cannot stop early."""
     minutes = describe_minutes([experiment], on_kind=on_kind)
     announcement = f"This run of {experiment.name} takes {minutes}."
 
-    skipped_min = round(_skipped_s(experiment) / 60)
-    if skipped_min:
-        longer = pluralize(skipped_min, "minute")
+    skipped_minutes = round(_skipped_s(experiment) / 60)
+    if skipped_minutes:
+        longer = pluralize(skipped_minutes, "minute")
         announcement += f" If it cannot stop early, it takes {longer} longer."
     return announcement
 
@@ -84,26 +88,27 @@ def _skipped_s(experiment: Experiment) -> float:
     if not experiment.stop_early:
         return 0.0
 
-    # The cascade's last steps happen when the lost nodes return, so a longer flood delays the end.
-    recovery_s = EARLY_RECOVERY_S + max(0.0, _estimate_flood_s(experiment) - FLOOD_S)
-    recovery_s = max(recovery_s, experiment.recovery_s_min or 0.0)
-    return max(0.0, experiment.recovery_s - recovery_s)
+    # Such a run ends some time after the flood, so a longer flood delays its end.
+    flood_delay_s = max(0.0, _estimate_flood_s(experiment) - FLOOD_S)
+    expected_recovery_s = max(EARLY_RECOVERY_S + flood_delay_s, experiment.recovery_s_min or 0.0)
+    return max(0.0, experiment.recovery_s - expected_recovery_s)
 
 
 def _estimate_flood_s(experiment: Experiment) -> float:
-    """Return how long the shippers need for the backlog."""
+    """Return how long the shippers need for the backlog, or `FLOOD_S` if nothing is unusual."""
     from lab.sizing.calibration import load_last_calibration  # noqa: PLC0415
-    from lab.sizing.corrections import BACKLOG, may_correct, reference_experiment  # noqa: PLC0415
-    from lab.sizing.fit import values_for_line_cost  # noqa: PLC0415
+    from lab.sizing.corrections import BACKLOG_FIELD, may_correct, reference_experiment  # noqa: PLC0415
+    from lab.sizing.machine_values import backlog_and_consul_values  # noqa: PLC0415
 
-    # Where the lab may choose the backlog, it chooses one that takes FLOOD_S.
+    # Only a backlog on CPU-limited nodes can take longer, and one that the lab chooses does not.
     backlog_s = experiment.workload.backlog_s
-    if not backlog_s or not experiment.shape.capped or may_correct(experiment, BACKLOG):
+    is_limited_by_cpu = backlog_s > 0 and experiment.shape.capped
+    if not is_limited_by_cpu or may_correct(experiment, BACKLOG_FIELD):
         return FLOOD_S
 
     # The backlog stays as the user set it, so it is compared with the one that the lab would take.
     usual_backlog_s = reference_experiment().workload.backlog_s
     calibration = load_last_calibration()
     if calibration:
-        usual_backlog_s = values_for_line_cost(calibration)[BACKLOG]
+        usual_backlog_s = backlog_and_consul_values(calibration)[BACKLOG_FIELD]
     return FLOOD_S * backlog_s / usual_backlog_s

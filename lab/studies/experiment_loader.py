@@ -9,14 +9,14 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
-from typing import Self
+from typing import Any, Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ALIASES, ExperimentSource, is_builtin, load_experiment
 from lab.experiments.traits import iter_settings
 from lab.runner.folder import EXPERIMENT_FILE
-from lab.studies.study import PLAN_FILE, has_finished_run
+from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, has_finished_run
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, field_of
 
 Settings = tuple[str, ...]
@@ -37,18 +37,16 @@ class ExperimentLoader:
     changes: Sequence[str] = ()
     stored: Mapping[Settings, ExperimentSource] = field(default_factory=dict)
 
-    def continuing(self, plan: StudyPlan, variants: Sequence[Variant], folder: Path) -> Self:
+    def with_stored_experiments(
+        self, plan: StudyPlan, variants: Sequence[Variant], folder: Path
+    ) -> Self:
         """Return a loader for the stored experiments in `folder` if they differ, or else `self`."""
-        try:
-            if not (is_builtin(plan.experiment) and has_finished_run(folder)):
-                return self
-            texts = _read_stored_experiments(plan, variants, folder)
-        except (OSError, ValueError, TypeError, LookupError, AttributeError):
-            return self  # `Study` reports the damage, or that the folder has other variants.
-
         name = self.source.name
+        texts = _read_stored_experiments(plan, variants, folder)
         stored = {settings: ExperimentSource(name, text) for settings, text in texts.items()}
-        return self if self._equals_today(stored) else replace(self, stored=stored)
+        if not stored or self._equals_today(stored):
+            return self
+        return replace(self, stored=stored)
 
     def load(self, settings: Sequence[str]) -> Experiment:
         """Return the experiment with these settings, which begin with those of a variant.
@@ -56,16 +54,23 @@ class ExperimentLoader:
         Raises:
             Refused: the result is not a valid experiment.
         """
-        # A run may add settings to those of its variant, so the variant is found as a prefix:
-        # the run ("workload.pods=40", "outage_s=95") belongs to the variant ("workload.pods=40",).
-        prefixes = [prefix for prefix in self.stored if tuple(settings[: len(prefix)]) == prefix]
-        if not prefixes:
-            return load_experiment(self.source, [*self.changes, *settings])
+        all_settings = [*self.changes, *settings]
+        variant_settings = self._find_stored_variant(settings)
+        if variant_settings is None:
+            return load_experiment(self.source, all_settings)
 
         # A stored experiment already contains the changes and the settings of its variant.
-        applied = max(prefixes, key=len)
-        experiment = load_experiment(self.stored[applied], settings[len(applied) :])
-        return _mark_as_set_by_user(experiment, [*self.changes, *settings])
+        extra_settings = settings[len(variant_settings) :]
+        experiment = load_experiment(self.stored[variant_settings], extra_settings)
+        return _mark_as_set_by_user(experiment, all_settings)
+
+    def _find_stored_variant(self, settings: Sequence[str]) -> Settings | None:
+        """Return the stored variant that has the most of these settings, from their start.
+
+        For example, `("workload.pods=40", "outage_s=95")` belongs to `("workload.pods=40",)`.
+        """
+        prefixes = [prefix for prefix in self.stored if tuple(settings[: len(prefix)]) == prefix]
+        return max(prefixes, key=len, default=None)
 
     def _equals_today(self, stored: Mapping[Settings, ExperimentSource]) -> bool:
         try:
@@ -82,29 +87,53 @@ def _mark_as_set_by_user(experiment: Experiment, settings: Sequence[str]) -> Exp
 
     The lab never adapts such a field to the machine, and a stored experiment lacks the marks.
     """
-    prefixes = tuple(f"{field_of(setting).strip()}." for setting in settings)
-    paths = [setting.path for setting in iter_settings(experiment)]
-    return experiment.with_user_set(path for path in paths if f"{path}.".startswith(prefixes))
+    set_fields = [field_of(setting).strip() for setting in settings]
+    all_paths = [leaf.path for leaf in iter_settings(experiment)]
+    return experiment.with_user_set(path for path in all_paths if _is_within(path, set_fields))
+
+
+def _is_within(path: str, fields: Sequence[str]) -> bool:
+    """Return True for `workload.pods` in `["workload"]`, but not for `outage_s` in `["outage"]`."""
+    return any(path == name or path.startswith(f"{name}.") for name in fields)
 
 
 def _read_stored_experiments(
     plan: StudyPlan, variants: Sequence[Variant], folder: Path
 ) -> dict[Settings, str]:
-    """Return each variant's stored experiment as text, or nothing if the study is another one."""
-    stored = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
-    stored_name = ALIASES.get(stored["experiment"], stored["experiment"])
-    current_name = ALIASES.get(plan.experiment, plan.experiment)
-    if stored_name != current_name or tuple(stored["changes"]) != plan.changes:
-        return {}
+    """Return each variant's built-in experiment as the study began with it, if it has begun."""
+    try:
+        if not (is_builtin(plan.experiment) and has_finished_run(folder)):
+            return {}
+        record = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
+        if not _is_same_study(record, plan):
+            return {}
+        if "experiments" in record:
+            return _texts_from_record(record["experiments"], variants)
+        return _texts_from_first_runs(folder, variants)
+    except (OSError, *DAMAGED_RECORD_ERRORS):
+        return {}  # `Study` reports the damage, or that the folder has other variants.
 
+
+def _is_same_study(record: Mapping[str, Any], plan: StudyPlan) -> bool:
+    stored_name = ALIASES.get(record["experiment"], record["experiment"])
+    current_name = ALIASES.get(plan.experiment, plan.experiment)
+    return stored_name == current_name and tuple(record["changes"]) == plan.changes
+
+
+def _texts_from_record(
+    by_title: Mapping[str, Any], variants: Sequence[Variant]
+) -> dict[Settings, str]:
+    return {
+        variant.settings: json.dumps(by_title[variant.title], indent=1, ensure_ascii=False)
+        for variant in variants
+    }
+
+
+def _texts_from_first_runs(folder: Path, variants: Sequence[Variant]) -> dict[Settings, str]:
+    """Read the experiments of an old study, which only the folders of its runs have."""
     texts = {}
     for variant in variants:
-        if "experiments" in stored:
-            experiment = stored["experiments"][variant.title]
-            texts[variant.settings] = json.dumps(experiment, indent=1, ensure_ascii=False)
-        else:
-            # In format 1 of the plan, only the folders of the runs have the experiment.
-            file = folder / PlannedRun(1, variant).folder / EXPERIMENT_FILE
-            if file.is_file():
-                texts[variant.settings] = file.read_text(encoding="utf-8")
+        file = folder / PlannedRun(1, variant).folder_name / EXPERIMENT_FILE
+        if file.is_file():
+            texts[variant.settings] = file.read_text(encoding="utf-8")
     return texts

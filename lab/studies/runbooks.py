@@ -10,6 +10,7 @@ import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Final
 
 from lab.backends.dispatch import refuse_unsupported
 from lab.core import screen
@@ -35,7 +36,7 @@ from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, as_arm_name, parse_variants
 
-CONTROL = "do-nothing"
+CONTROL: Final = "do-nothing"
 """This is the name of the control arm, and of its only action."""
 
 PAGE_FILE = "recovery.html"
@@ -52,16 +53,20 @@ RunbooksByName = Mapping[str, Sequence[OperatorAction]]
 
 @dataclass(frozen=True, slots=True)
 class RunbookComparison:
-    """Holds a planned comparison. `study` has no experiments if only stored runs are compared."""
+    """Holds a planned comparison: a sweep over the runbooks, and the stored runs beside it."""
 
     study: Study
     loader: ExperimentLoader
     stored_runs: Sequence[RunbookRun]
 
+    @property
+    def has_runs_to_execute(self) -> bool:
+        return bool(self.study.experiments)
+
     def print_plan(self, rounds: int, console: LabConsole) -> None:
         """Print the runs that would be compared, without changing anything."""
-        if self.study.experiments:
-            self.study.check_folder(console, dry_run=True)
+        if self.has_runs_to_execute:
+            self.study.claim_folder(console, dry_run=True)
 
         for variant, experiment in self.study.experiments.items():
             actions = join_with_and([step.action for step in experiment.runbook])
@@ -76,7 +81,7 @@ class RunbookComparison:
         Raises:
             LabError: as for a sweep. The page then has the runs that were finished.
         """
-        if not self.study.experiments:
+        if not self.has_runs_to_execute:
             self._write_results(rounds, console)
             return 0
 
@@ -84,7 +89,7 @@ class RunbookComparison:
         from lab.studies.containers import ContainerRunner  # noqa: PLC0415
         from lab.studies.sweep.on_containers import ContainerSweep  # noqa: PLC0415
 
-        self.study.check_folder(console)
+        self.study.claim_folder(console)
         try:
             with ContainerRunner(self.study, self.loader, console, target=None) as runner:
                 return ContainerSweep(self.study, runner, rounds, console).run()
@@ -116,7 +121,6 @@ class RunbookComparison:
         console.text(f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}")
 
     def _read_sweep_runs(self, rounds: int) -> list[RunbookRun]:
-        """Read every completed attempt of the sweep whose verdict says how it recovered."""
         runs = []
         for variant in self.study.experiments:
             for round_number in range(1, rounds + 1):
@@ -141,12 +145,15 @@ def plan_comparison(
     if runbooks and not _has_control(runbooks, stored_runs):
         runbooks = _with_control(runbooks)
 
+    # A study stores its arms as text, in the form of the option `--arm`.
     arms = tuple(
         f"{name}: {shlex.quote(runbook_override(steps))}" for name, steps in runbooks.items()
     )
     plan = StudyPlan(experiment, tuple(changes), varied=(), seed=ORDER_SEED, arms=arms)
     variants = parse_variants((), arms) if arms else []
-    loader = ExperimentLoader(read_source(experiment), changes).continuing(plan, variants, out)
+
+    loader = ExperimentLoader(read_source(experiment), changes)
+    loader = loader.with_stored_experiments(plan, variants, out)
     experiments = {variant: loader.load(variant.settings) for variant in variants}
 
     for loaded in experiments.values():
@@ -191,8 +198,9 @@ def _with_control(runbooks: RunbooksByName) -> RunbooksByName:
         raise Refused(f"compare {CONTROL}", cause, "rename its file")
 
     first_step = next(iter(runbooks.values()))[0]
+    # An action is due `wait_s` after the stage of the failure that `after_link` names.
     control_step = DoNothing(
-        action="do-nothing", after_link=first_step.after_link, wait_s=first_step.wait_s
+        action=CONTROL, after_link=first_step.after_link, wait_s=first_step.wait_s
     )
     return {CONTROL: [control_step], **runbooks}
 
@@ -205,8 +213,8 @@ def _runbook_name(argument: str) -> str:
 
 
 def _read_run(folder: Path, name: str, href: str) -> RunbookRun:
-    """Read a run for the comparison, which shows it as `name` with a link to `href`."""
     history, verdict = read_and_judge(folder)
+    # The recovery is timed only with a runbook, or if `hold` kept the run open for the user.
     if verdict.recovery is None:
         cause = "it has no runbook and was not held"
         raise Refused(f"compare the run {folder}", cause, "lab run rehearsal --runbook NAME")

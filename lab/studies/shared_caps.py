@@ -3,69 +3,91 @@
 A run normally sizes its own nodes: it measures their CPU use at rest, and sets each cap to a fixed
 *multiple* of that use. That would hide the effect of a variant which changes the use. For example,
 a shipper that needs twice the CPU would get larger nodes. Such a variant therefore keeps the caps
-of the first run. docs/developing/sizing.md has the full rules.
+of the first run, scaled only if it asks for another multiple. docs/developing/sizing.md has more.
 """
 
 import json
-from collections.abc import Iterable
-from dataclasses import replace
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, auto
 from pathlib import Path
 
 from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, History
-from lab.history.sizing import SizingRecord
+from lab.history.sizing import CpuCaps, SizingRecord
 from lab.runner.folder import EXPERIMENT_FILE
 
 
-def must_keep_caps(first: Experiment, other: Experiment) -> bool:
-    """Return whether `other` must keep the caps of `first`, because its load at rest differs."""
-    are_both_capped = first.shape.capped and other.shape.capped
-    return are_both_capped and _load_at_rest(first) != _load_at_rest(other)
+class Sharing(Enum):
+    """Says what a run takes from the run that it is compared with."""
+
+    NOTHING = auto()
+    MULTIPLE = auto()
+    CAPS = auto()
 
 
-def shares_sizing(first: Experiment, other: Experiment) -> bool:
-    """Return whether `other` takes the caps, or at least their multiple, from a run of `first`."""
-    has_same_capped_nodes = first.shape.capped and first.shape == other.shape
-    return must_keep_caps(first, other) or has_same_capped_nodes
+@dataclass(frozen=True, slots=True)
+class SizingSource:
+    """Names the runs whose sizing a new run may take, best first. They need not exist.
+
+    Without `keep_caps`, the new run takes only the multiple, and measures its own caps.
+    """
+
+    runs: Sequence[Path]
+    keep_caps: bool = True
 
 
-def record_to_follow(
+def sharing_between(first: Experiment, other: Experiment) -> Sharing:
+    """Return what a run of `other` must take from a run of `first` for a fair comparison."""
+    if not (first.shape.capped and other.shape.capped):
+        return Sharing.NOTHING
+    if _load_at_rest(first) != _load_at_rest(other):
+        return Sharing.CAPS
+    return Sharing.MULTIPLE if first.shape == other.shape else Sharing.NOTHING
+
+
+def inherit_sizing(
     folders: Iterable[Path], experiment: Experiment, *, keep_caps: bool
 ) -> SizingRecord | None:
-    """Return the sizing of the first run in `folders` that has caps, or None if none has.
-
-    The record is prepared as the starting point of a run of `experiment`. Without `keep_caps`, it
-    lacks the caps, so that the new run sizes its own nodes at the same multiple.
-    """
+    """Return the sizing that `experiment` starts from, or None if no run in `folders` has caps."""
     for folder in folders:
         history = History.read(folder / HISTORY_FILE)
-        record = history.sizing
-        if record.caps is None or record.caps.core_cap_cores == 0:  # A cap of 0 is no cap.
-            continue
-
-        factor = _requested_cap_factor(experiment, folder, record)
-        caps = replace(record.caps, app_cap_cores=round(factor * record.caps.app_cap_cores, 4))
-        changes = {
-            "caps": caps if keep_caps else None,
-            "calibrated_values": record.values_for_machine,
-            "control_flood_slowdown": flood_slowdown(history),
-            "is_compared": True,
-        }
-        return record.model_copy(update=changes | reference_settings(history))
+        caps = history.sizing.caps
+        if caps and caps.core_cap_cores != 0:  # A cap of 0 is no cap.
+            scaled_caps = _scale_to_requested_multiple(caps, experiment, folder, history.sizing)
+            return _record_for_follower(history, scaled_caps if keep_caps else None)
     return None
 
 
-def _requested_cap_factor(experiment: Experiment, folder: Path, record: SizingRecord) -> float:
-    """Return 1.5 if the experiment asks for a multiple of 3, and the run in `folder` had 2."""
+def _record_for_follower(history: History, caps: CpuCaps | None) -> SizingRecord:
+    record = history.sizing
+    changes = {
+        "caps": caps,
+        # The values that were adapted to this machine, such as the backlog, must be the same.
+        "calibrated_values": record.values_for_machine,
+        # The earlier run's speeds tell later whether the machine has changed in between.
+        **reference_settings(history),
+        "control_flood_slowdown": flood_slowdown(history),
+        "is_compared": True,
+    }
+    return record.model_copy(update=changes)
+
+
+def _scale_to_requested_multiple(
+    caps: CpuCaps, experiment: Experiment, folder: Path, record: SizingRecord
+) -> CpuCaps:
+    """Raise the app nodes' cap by half if `experiment` asks for a multiple of 3 instead of 2."""
     # A simulated run must work without the clients for containers.
     from lab.sizing.corrections import Corrections  # noqa: PLC0415
 
-    # The stored multiple was adapted to this machine, so the new one must be adapted as well.
     stored_experiment = json.loads((folder / EXPERIMENT_FILE).read_bytes())
     stored_multiple: float = stored_experiment["shape"]["cap_multiple"]
-    adapted = Corrections(record.values_for_machine).apply(experiment)
-    return adapted.shape.cap_multiple / stored_multiple
+
+    # A small machine may have lowered the stored multiple, which the user did not ask to undo.
+    requested_multiple = Corrections(record.values_for_machine).apply(experiment).shape.cap_multiple
+    factor = requested_multiple / stored_multiple
+    return replace(caps, app_cap_cores=round(factor * caps.app_cap_cores, 4))
 
 
 def _load_at_rest(experiment: Experiment) -> tuple[object, ...]:

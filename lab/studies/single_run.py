@@ -5,11 +5,12 @@ hands the experiment to `lab.backends.dispatch`, which runs it on kind (the lab'
 on an existing cluster, or in the simulator.
 
 A *fix* is a change that should prevent the collapse. A run that holds with a fix proves little by
-itself, so it is compared with a *control*: the same experiment without the fix (see `fix.py`).
+itself, so it is compared with a *control*: the same experiment without the fix (`control.py`).
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from enum import Enum, auto
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
@@ -21,11 +22,21 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
 from lab.report.fix_effect import conclusion_lines
-from lab.studies.duration import announce_run
-from lab.studies.fix import FixTest, extend_to_outlast
+from lab.studies.control import extend_to_outlast, find_control, run_in_full, run_or_reuse_control
+from lab.studies.duration import describe_run_duration
+from lab.studies.fix import FixTest
+from lab.studies.shared_caps import inherit_sizing
 
 if TYPE_CHECKING:
     from lab.backends.existing.remote import RemoteTarget
+
+
+class RunsOn(Enum):
+    """Says where an experiment runs."""
+
+    KIND = auto()
+    EXISTING_CLUSTER = auto()
+    SIMULATOR = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,15 +45,15 @@ class RunRequest:
 
     Args:
         experiment: the experiment with all changes and fixes applied.
-        world: "kind" for containers, also on an existing cluster, or "sim" for the simulator.
+        runs_on: the place of the run.
         command: the command line that repeats the run. The run's history records it.
-        target: an existing cluster to use instead of kind.
+        target: the existing cluster, if the run uses one.
         fix: the fixes under test, if there are any.
         control_command: the command line that repeats the control.
     """
 
     experiment: Experiment
-    world: str
+    runs_on: RunsOn
     command: str
     target: "RemoteTarget | None"
     fix: FixTest | None = None
@@ -65,30 +76,27 @@ class RunRequest:
             Refused: an argument is wrong, or the world does not support the experiment.
         """
         source = read_source(name)
-        # An existing cluster is expected to hold where the lab's own starved nodes are lost.
-        overrides = changes_for_existing_cluster(source, changes) if target else changes
+        # An existing cluster gets no CPU limits, so its expected verdict changes to "held".
+        settings = changes_for_existing_cluster(source, changes) if target else changes
 
         if fixes:
-            fix = FixTest.load(source, overrides, fixes)
+            fix = FixTest.load(source, settings, fixes)
             experiment = fix.fixed
         else:
             fix = None
-            experiment = load_experiment(source, overrides)
+            experiment = load_experiment(source, settings)
         dispatch.refuse_unsupported(experiment, world, existing_cluster=target is not None)
 
-        # The simulator adds its world and the seed of each run to the command itself.
-        recorded_changes = _without_seed(changes) if world == "sim" else changes
-        control_command = dispatch.format_run_command(name, recorded_changes)
-        command = dispatch.format_run_command(name, recorded_changes, fixes)
+        runs_on = RunsOn.EXISTING_CLUSTER if target else RunsOn.KIND
+        if world == "sim":
+            runs_on = RunsOn.SIMULATOR
+            changes = _without_seed(changes)  # The simulator adds each run's seed to its command.
+
+        control_command = dispatch.format_run_command(name, changes)
+        command = dispatch.format_run_command(name, changes, fixes)
         if target:
             command += f" {target.context.options}"
-
-        return cls(experiment, world, command, target, fix, control_command)
-
-    @property
-    def is_on_kind(self) -> bool:
-        """Return whether the run uses the lab's own cluster."""
-        return self.world == "kind" and not self.target
+        return cls(experiment, runs_on, command, target, fix, control_command)
 
     def execute(self, out: Path | None, console: LabConsole) -> JudgedRun:
         """Run and judge the experiment, and print its summary.
@@ -99,11 +107,14 @@ class RunRequest:
             LabError: a run was refused, aborted or not healed.
         """
         if self.fix is None:
+            self._announce_duration(console)
             run = self._run(self.experiment, out, console)
-        elif self.is_on_kind:
+        elif self.runs_on is RunsOn.KIND:
             run = self._test_fix_on_kind(self.fix, out, console)
+        elif self.runs_on is RunsOn.SIMULATOR:
+            run = self._test_fix_in_simulator(self.fix, out, console)
         else:
-            run = self._test_fix_elsewhere(self.fix, out, console)
+            run = self._test_fix_without_control(self.fix, out, console)
 
         print_summary(run, console)
         return run
@@ -131,34 +142,41 @@ class RunRequest:
                 console.text(_describe_planned_control(self.fix, out))
         dispatch.print_plan(self.experiment, console, self.target)
 
+    def _announce_duration(self, console: LabConsole) -> None:
+        if self.runs_on is not RunsOn.SIMULATOR:
+            on_kind = self.runs_on is RunsOn.KIND
+            console.text(describe_run_duration(self.experiment, on_kind=on_kind))
+
     def _run(self, experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
-        """Make one run whose nodes are sized without regard to another run."""
-        if self.world == "kind":
-            console.text(announce_run(self.experiment, on_kind=self.is_on_kind))
-        return dispatch.run_experiment(
-            experiment, self.world, out, self.command, console, self.target
-        )
+        world = "sim" if self.runs_on is RunsOn.SIMULATOR else "kind"  # "kind" means containers.
+        return dispatch.run_experiment(experiment, world, out, self.command, console, self.target)
 
     def _test_fix_on_kind(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
-        """Find or make the control first, and then run with the fix under the same conditions."""
-        control = fix.run_or_reuse_control(out, self.control_command, console)
+        control = run_or_reuse_control(fix, out, self.control_command, console)
 
         # The nodes' CPU limits are derived from the control, and the run lasts at least as long.
-        sizing = fix.record_to_follow(control.folder)
-        experiment = extend_to_outlast(self.experiment, [control.folder])
-        run = dispatch.run_experiment(experiment, "kind", out, self.command, console, first=sizing)
+        sizing = inherit_sizing([control.folder], fix.fixed, keep_caps=fix.keeps_caps)
+        experiment = extend_to_outlast(fix.fixed, [control.folder])
+        run = dispatch.run_experiment(
+            experiment, "kind", out, self.command, console, sizing_to_follow=sizing
+        )
 
         run.add_fix_effect(fix.effect_on_kind(run, control))
         return run
 
-    def _test_fix_elsewhere(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
-        """Run with the fix, and then simulate the control. An existing cluster gets no control."""
-        # No control has run yet to tell how long is long enough, so the run lasts in full.
-        experiment = extend_to_outlast(self.experiment, other_runs=[])
-        run = self._run(experiment, out, console)
+    def _test_fix_in_simulator(
+        self, fix: FixTest, out: Path | None, console: LabConsole
+    ) -> JudgedRun:
+        run = self._run(run_in_full(fix.fixed), out, console)
+        run.add_fix_effect(fix.effect(self._simulate_controls(fix, console, repeat=1)))
+        return run
 
-        controls = self._simulate_controls(fix, console, repeat=1) if self.world == "sim" else []
-        run.add_fix_effect(fix.effect(controls))
+    def _test_fix_without_control(
+        self, fix: FixTest, out: Path | None, console: LabConsole
+    ) -> JudgedRun:
+        self._announce_duration(console)
+        run = self._run(run_in_full(fix.fixed), out, console)
+        run.add_fix_effect(fix.effect(unfixed=[]))
         return run
 
     def _simulate_controls(self, fix: FixTest, console: LabConsole, repeat: int) -> list[Verdict]:
@@ -173,7 +191,7 @@ def _without_seed(changes: Sequence[str]) -> list[str]:
 
 def _describe_planned_control(fix: FixTest, out: Path | None) -> str:
     conditions = fix.describe_conditions()
-    control_folder = fix.find_control(out)
+    control_folder = find_control(fix.unfixed, out)
     if control_folder:
         return f"The fix would be compared with {control_folder}, {conditions}."
     return (

@@ -10,7 +10,7 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any, Literal, Self
 
 from pydantic import ValidationError
 
@@ -18,17 +18,17 @@ from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.report.sweep.attempts import Attempt
 from lab.studies.attempts import completed_verdict
-from lab.studies.inputs import changed_inputs, deployment_digests, input_digests
+from lab.studies.input_changes import changed_inputs
+from lab.studies.inputs import deployment_digests, input_digests
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant
 
 PLAN_FILE = "sweep.json"
 
 PLAN_FORMAT_VERSION = 3
-"""Format 1 has only the arguments, format 2 adds `experiments`, and format 3 adds `inputs`."""
 
-FORMAT_1_DEFAULTS = {"world": "kind", "arms": []}
+DAMAGED_RECORD_ERRORS = (ValueError, TypeError, LookupError, AttributeError)
+"""Using a `PLAN_FILE` raises one of these if it is no JSON, or JSON of another structure."""
 
 DESCRIPTIVE_FIELDS = ("name", "title", "hypothesis")
 """These fields of an experiment have no effect on its runs, so they may change."""
@@ -36,8 +36,39 @@ DESCRIPTIVE_FIELDS = ("name", "title", "hypothesis")
 CHANGES_SHOWN_MAX = 5
 ANOTHER_FOLDER_HINT = "choose another folder with --out"
 
-PlanRecord = dict[str, Any]
-"""The content of `PLAN_FILE`."""
+
+@dataclass(frozen=True, slots=True)
+class PlanRecord:
+    """Holds the content of `PLAN_FILE`.
+
+    Args:
+        arguments: the fields of `StudyPlan`.
+        experiments: each variant's experiment by its title. A file of format 1 has none.
+        inputs: the digests by name. Files of the formats 1 and 2 have none.
+    """
+
+    arguments: Mapping[str, Any]
+    experiments: Mapping[str, Any] | None
+    inputs: Mapping[str, str] | None
+
+    @classmethod
+    def read(cls, file: Path) -> Self:
+        content = json.loads(file.read_text(encoding="utf-8"))
+        arguments = {"world": "kind", "arms": [], **content}  # Format 1 may lack these two.
+        return cls(arguments, content.get("experiments"), content.get("inputs"))
+
+    def write_if_changed(self, file: Path) -> None:
+        content = {
+            "format": PLAN_FORMAT_VERSION,
+            **self.arguments,
+            "experiments": self.experiments,
+            "inputs": self.inputs,
+        }
+        text = json.dumps(content, indent=1) + "\n"
+        if file.is_file() and file.read_bytes() == text.encode():
+            return
+        file.parent.mkdir(parents=True, exist_ok=True)
+        write_atomically(file, text)
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,20 +94,16 @@ class Study:
 
     def folder_of(self, variant: Variant, round_number: int) -> Path:
         """Return where a sweep on containers stores the variant's run of this round."""
-        return self.folder / PlannedRun(round_number, variant).folder
+        return self.folder / PlannedRun(round_number, variant).folder_name
 
-    def empty_attempts(self) -> dict[tuple[str, ...], list[Attempt]]:
-        """Return an empty list for each variant, in the order in which the tables show them."""
-        return {variant.values: [] for variant in self.experiments}
-
-    def has_runs(self) -> bool:
+    def has_finished_runs(self) -> bool:
         return has_finished_run(self.folder)
 
-    def check_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
-        """Call `verify_and_record_inputs` before the first run, and warn of an old format."""
+    def claim_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
+        """Check that the folder is empty or has this study, and record the study there."""
         deployments = deployment_digests(self.experiments.values(), console)
-        stored = self.verify_and_record_inputs(deployments, dry_run=dry_run)
-        if "inputs" not in stored:
+        earlier = self.verify_and_record_inputs(deployments, dry_run=dry_run)
+        if earlier and earlier.inputs is None:
             console.text(
                 f"warning: {self.folder} does not record its components, manifests and images; "
                 "they are assumed to be unchanged"
@@ -84,68 +111,75 @@ class Study:
 
     def verify_and_record_inputs(
         self, more_inputs: Mapping[str, str] | None = None, *, dry_run: bool = False
-    ) -> PlanRecord:
-        """Check that nothing has changed since the stored runs, and update `sweep.json`.
+    ) -> PlanRecord | None:
+        """Check that nothing has changed since the finished runs, and update `sweep.json`.
 
         `more_inputs` has further digests by name, such as those of images. A `dry_run` writes
-        nothing. The result is the record as it was before the update.
+        nothing. The result is the earlier record, or None if no run is finished.
 
         Raises:
             Refused: the folder has another study, an input has changed, or the folder is unusable.
         """
-        file = self.folder / PLAN_FILE
-        tried_to_store = f"store the {self.kind} in {self.folder}"
         try:
-            current = self._current_record(more_inputs or {})
-            if not file.is_file() and self.folder.is_dir() and any(self.folder.iterdir()):
-                cause = f"the folder is not empty and contains no {self.kind}"
-                raise Refused(tried_to_store, cause, ANOTHER_FOLDER_HINT)
+            inputs = input_digests(self.experiments.values(), simulated=self.plan.is_simulated)
+            inputs |= more_inputs or {}
+            self._refuse_foreign_folder()
 
             # A study without a finished run may still be changed.
-            stored = json.loads(file.read_text(encoding="utf-8")) if self.has_runs() else current
-            self._refuse_changes(stored, current)
-
-            all_inputs = stored.get("inputs", {}) | current["inputs"]
+            earlier = self._read_unchanged_record(inputs) if self.has_finished_runs() else None
+            if earlier and earlier.inputs:
+                inputs = {**earlier.inputs, **inputs}
             if not dry_run:
-                _write_if_changed(file, current | {"inputs": all_inputs})
+                record = PlanRecord(self._dump_arguments(), self._dump_experiments(), inputs)
+                record.write_if_changed(self.folder / PLAN_FILE)
         except OSError as error:
             advice = "choose a folder that you can write to with --out"
-            raise Refused(tried_to_store, str(error), advice) from error
-        except (ValueError, TypeError, LookupError, AttributeError) as error:
+            raise self._cannot_store(str(error), advice) from error
+        return earlier
+
+    def _refuse_foreign_folder(self) -> None:
+        has_plan = (self.folder / PLAN_FILE).is_file()
+        if not has_plan and self.folder.is_dir() and any(self.folder.iterdir()):
+            cause = f"the folder is not empty and contains no {self.kind}"
+            raise self._cannot_store(cause, ANOTHER_FOLDER_HINT)
+
+    def _read_unchanged_record(self, inputs: Mapping[str, str]) -> PlanRecord:
+        file = self.folder / PLAN_FILE
+        try:
+            stored = PlanRecord.read(file)
+            self._refuse_changes(stored, inputs)
+        except DAMAGED_RECORD_ERRORS as error:
             raise self._cannot_continue(f"{file} cannot be read: {error}") from error
         return stored
 
-    def _current_record(self, more_inputs: Mapping[str, str]) -> PlanRecord:
-        # The round trip turns tuples into lists, so that they compare as equal to stored ones.
-        arguments = json.loads(json.dumps(asdict(self.plan)))
-        experiments = {
-            variant.title: experiment.model_dump(mode="json")
-            for variant, experiment in self.experiments.items()
-        }
-        inputs = input_digests(self.experiments.values(), simulated=self.plan.is_simulated)
-        return {
-            "format": PLAN_FORMAT_VERSION,
-            **arguments,
-            "experiments": experiments,
-            "inputs": {**inputs, **more_inputs},
-        }
-
-    def _refuse_changes(self, stored: PlanRecord, current: PlanRecord) -> None:
-        if changes := _changed_arguments(stored, current):
+    def _refuse_changes(self, stored: PlanRecord, inputs: Mapping[str, str]) -> None:
+        if changes := _changed_arguments(stored, self._dump_arguments()):
             cause = f"the folder has a different {self.kind}: {_abbreviate(changes)}"
             raise self._cannot_continue(cause)
 
         advice = f"undo the change, or {ANOTHER_FOLDER_HINT}"
-        if changes := _changed_experiment_fields(stored, current):
+        if changes := _changed_experiment_fields(stored, self._dump_experiments()):
             cause = (
                 f"the experiment has changed since the {self.kind} started: {_abbreviate(changes)}"
             )
             raise self._cannot_continue(cause, advice)
 
-        stored_inputs = stored.get("inputs", {})
-        if changes := changed_inputs(stored_inputs, current["inputs"], self.experiments.values()):
+        if changes := changed_inputs(stored.inputs or {}, inputs, self.experiments.values()):
             cause = f"changed since the {self.kind} started: {_abbreviate(changes)}"
             raise self._cannot_continue(cause, advice)
+
+    def _dump_arguments(self) -> dict[str, Any]:
+        # The round trip turns tuples into lists, so that they compare as equal to stored ones.
+        return dict(json.loads(json.dumps(asdict(self.plan))))
+
+    def _dump_experiments(self) -> dict[str, Any]:
+        return {
+            variant.title: experiment.model_dump(mode="json")
+            for variant, experiment in self.experiments.items()
+        }
+
+    def _cannot_store(self, cause: str, advice: str) -> Refused:
+        return Refused(f"store the {self.kind} in {self.folder}", cause, advice)
 
     def _cannot_continue(self, cause: str, advice: str = ANOTHER_FOLDER_HINT) -> Refused:
         return Refused(f"continue the {self.kind} in {self.folder}", cause, advice)
@@ -161,35 +195,25 @@ def has_finished_run(folder: Path) -> bool:
     return False
 
 
-def _write_if_changed(file: Path, record: PlanRecord) -> None:
-    text = json.dumps(record, indent=1) + "\n"
-    if file.is_file() and file.read_bytes() == text.encode():
-        return
-    file.parent.mkdir(parents=True, exist_ok=True)
-    write_atomically(file, text)
-
-
-def _changed_arguments(stored: PlanRecord, current: PlanRecord) -> list[str]:
+def _changed_arguments(stored: PlanRecord, arguments: Mapping[str, Any]) -> list[str]:
     keys = ["varied", "seed", "world", "arms"]
-    if "experiments" not in stored:
-        # Format 1 has no experiments to compare, so the arguments that define them must be equal.
+    if stored.experiments is None:  # Then the arguments that define the experiments must be equal.
         keys += ["experiment", "changes"]
 
-    stored_arguments = {**FORMAT_1_DEFAULTS, **stored}
     changes: list[str] = []
     for key in keys:
-        changes += _describe_differences(stored_arguments.get(key), current[key], key)
+        changes += _describe_differences(stored.arguments.get(key), arguments[key], key)
     return changes
 
 
-def _changed_experiment_fields(stored: PlanRecord, current: PlanRecord) -> list[str]:
+def _changed_experiment_fields(stored: PlanRecord, experiments: Mapping[str, Any]) -> list[str]:
     """Describe each changed field once, even if it has changed in several variants."""
-    experiments: dict[str, Any] = current["experiments"]
-    stored_experiments = stored.get("experiments", experiments)
+    if stored.experiments is None:
+        return []
 
     changes: list[str] = []
     for title, experiment in experiments.items():
-        before = _with_field_defaults(stored_experiments[title])
+        before = _with_field_defaults(stored.experiments[title])
         changes += _describe_differences(before, experiment)
     return list(dict.fromkeys(changes))
 

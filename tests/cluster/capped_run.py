@@ -21,5 +21,5 @@ if __name__ == "__main__":
         Path(sys.argv[-1]),
         "capped_run.py",
         terminal(),
-        first=SizingRecord(caps=CAPS),
+        sizing_to_follow=SizingRecord(caps=CAPS),
     )

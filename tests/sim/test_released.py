@@ -10,7 +10,8 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import builtin_calibration_path, load_calibration
-from lab.studies.inputs import SIMULATOR_CODE, changed_inputs
+from lab.studies.input_changes import changed_inputs
+from lab.studies.inputs import SIMULATOR_CODE
 
 pytestmark = pytest.mark.slow
 
@@ -43,7 +44,7 @@ def digest_of_run(plan: str, arm: str) -> str:
 @pytest.mark.parametrize(("plan", "arm"), DIGESTS)
 def test_a_released_experiment_has_the_same_history(plan: str, arm: str) -> None:
     assert digest_of_run(plan, arm) == DIGESTS[plan, arm], (
-        "if the change is intended, remove the release from FORMER_SIMULATOR_DIGESTS"
+        "if the change is intended, remove the release from lab/studies/input_changes.py"
     )
 
 

@@ -233,6 +233,7 @@ class FakeSizing:
         self.meanwhile = meanwhile
         self.changed_setup = changed_setup
         self.has_lost_caps = False
+        self.guard = self
 
     def settle(self, *_: Any) -> Any:
         self.meanwhile()

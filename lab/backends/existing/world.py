@@ -82,7 +82,7 @@ class ExistingWorld:
         overlay = Overlay.from_experiment(self._experiment)
         reset.reset_platform(cluster, self._kube, self._progress, pods, overlay)
         self._wait_until(f"{workers} pods for Locust", partial(self._describe_workers, workers))
-        measure.await_idle(cluster, self._progress)
+        measure.await_use_stops_falling(cluster, self._progress)
 
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
 

@@ -22,9 +22,22 @@ from lab.history.sizing import CpuCaps, SizingFigures, SizingRecord
 from lab.live.console import LabConsole
 from lab.runner.run import ExperimentRequest
 from lab.sizing.calibration import Calibration, load_calibration
-from lab.sizing.corrections import STEADY_PHASE_ONLY, can_calibrate, needs_calibration
-from lab.sizing.fit import values_for_fewer_pods, values_for_line_cost
+from lab.sizing.corrections import can_calibrate, needs_calibration
+from lab.sizing.machine_values import backlog_and_consul_values, values_for_fewer_pods
 from lab.sizing.measure import CpuUse
+
+STEADY_PHASE_ONLY = (
+    "faults=[]",
+    "remedies=[]",
+    "limits=[]",
+    "expected={verdict: held}",
+    "outage_s=0",
+    "flood_s=0",
+    "recovery_s=0",
+    "metastable_after_s=0",
+    "workload.backlog_s=0",
+)
+"""With these overrides, a run only sizes its nodes."""
 
 
 def starting_record(
@@ -44,7 +57,7 @@ def starting_record(
     variants = [experiment, *(arm for arm in arms if arm.workload == experiment.workload)]
     largest = max(variants, key=lambda variant: variant.shape.cap_multiple)
 
-    line_cost_values = values_for_line_cost(calibration)
+    line_cost_values = backlog_and_consul_values(calibration)
     pod_values = values_for_fewer_pods(largest, calibration.use, cluster.cores)
     return SizingRecord(calibrated_values=line_cost_values | pod_values, is_compared=bool(arms))
 

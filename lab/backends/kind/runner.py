@@ -33,7 +33,7 @@ def run(
     command: str,
     console: LabConsole,
     *,
-    first: SizingRecord | None = None,
+    sizing_to_follow: SizingRecord | None = None,
     arms: Sequence[Experiment] = (),
     has_next_run: bool = False,
 ) -> judging.JudgedRun:
@@ -44,7 +44,7 @@ def run(
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
-        first: the sizing of the run that this one is compared with. It replaces the calibration.
+        sizing_to_follow: the sizing of a run to compare with. It replaces the calibration.
         arms: the variants of the experiment, if the run belongs to a study.
         has_next_run: the command makes another run after this one.
 
@@ -56,7 +56,7 @@ def run(
     deployment = _check_shipper(experiment, console)
 
     local_lab.ensure_engine_for(console, experiment)
-    start = first or calibration.starting_record(console, experiment, arms)
+    start = sizing_to_follow or calibration.starting_record(console, experiment, arms)
     corrected = Corrections(start.calibrated_values).apply(experiment)
 
     differences = time_lapse.real_time_differences(corrected, deployment)

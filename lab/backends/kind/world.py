@@ -215,7 +215,9 @@ class KindWorld:
 
     def _cpu_watches(self) -> list[Watch]:
         nodes = self.cluster.nodes
-        planned_caps = self.sizing.planned_caps if self.sizing else dict  # `dict()` means no caps.
+        planned_caps = (
+            self.sizing.guard.planned_caps if self.sizing else dict
+        )  # `dict()` means no caps.
         ledger = Ledger(FAULT_LEDGER_FILE)
         watches: list[Watch] = [
             CpuSettingsWatch(nodes, nodes.priority_weight(), planned_caps, ledger)

@@ -1,8 +1,10 @@
 """States the result of an edge search in sentences, for the terminal, the page and the exports.
 
 A search tries values of one field to find its *edge*, at which nodes are lost or an SLO (a *limit*)
-breaks. `nodes.py` and `limits.py` describe an edge that was found. This module puts their sentences
-together, and adds what the user must know about attempts without a clear result.
+breaks. `nodes.py` and `limits.py` describe an edge that was found. This module joins the parts.
+
+An attempt without a clear result is *not counted*. If it failed at a value that seems good
+otherwise, it is *suspect*, and the answer says that the edge is not known.
 """
 
 from collections.abc import Iterator
@@ -25,7 +27,7 @@ def describe_edge(edge: Edge) -> str:
     """Return the part of the answer that is about lost nodes, or the part about limits."""
     uncounted = _uncounted_sentences(edge)
     if edge.first_suspect is not None:
-        sentences = [*_open_edge_sentences(edge, edge.first_suspect), *uncounted]
+        sentences = [*_suspect_sentences(edge, edge.first_suspect), *uncounted]
     elif isinstance(edge, LimitEdge):
         sentences = [*limit_sentences(edge), *uncounted]
     else:
@@ -33,21 +35,20 @@ def describe_edge(edge: Edge) -> str:
     return " ".join(sentences)
 
 
-def _open_edge_sentences(edge: Edge, suspect: float) -> Iterator[str]:
-    """Explain that an attempt with the value `suspect` failed, but cannot be trusted."""
+def _suspect_sentences(edge: Edge, suspect: float) -> Iterator[str]:
     failed = edge.describe_grade(Grade.BAD)  # For example, "lost nodes".
     setting = f"{edge.search.field} = {edge.format_value(suspect)}"
 
     yield f"The edge is not known: with {setting}, an attempt {failed} but does not count."
-    if edge.last_safe is not None:
-        yield f"Up to {edge.format_value(edge.last_safe)}, no attempt {failed}."
+    if edge.last_trusted_good is not None:
+        yield f"Up to {edge.format_value(edge.last_trusted_good)}, no attempt {failed}."
     if edge.first_bad is not None:
         yield f"The first run that counts and {failed} had {edge.format_value(edge.first_bad)}."
     yield "Remove the cause of that attempt's doubt, and search again in another folder with --out."
 
 
 def _uncounted_sentences(edge: Edge) -> Iterator[str]:
-    uncounted = [entry.attempt for entry in edge.attempts if entry.grade is Grade.UNKNOWN]
+    uncounted = [entry.attempt for entry in edge.attempts_with(Grade.UNKNOWN)]
     if not uncounted:
         return
 
@@ -57,12 +58,12 @@ def _uncounted_sentences(edge: Edge) -> Iterator[str]:
 
 
 def describe_hint(search: SearchResult) -> str | None:
-    """Say where the simulator expected the edge, or return None if it was not asked."""
+    """Compare the simulator's edge with that of the runs, or return None if either is missing."""
+    hint = search.hints.get(NODES_LOST_LINK)
     runs_saved = runs_saved_by_hint(search)
-    if runs_saved is None:
+    if hint is None or runs_saved is None:
         return None
 
-    hint = search.hints[NODES_LOST_LINK]
     if search.axis.contains(hint):
         where = f"near {search.format_value(round_to_two_digits(hint))}"
     elif search.axis.is_milder(hint, than=search.axis.harmless):
@@ -73,15 +74,3 @@ def describe_hint(search: SearchResult) -> str | None:
     verb = "costs" if runs_saved < 0 else "saves"
     runs = pluralize(abs(runs_saved), "run")
     return f"The simulator expects the edge {where}. Starting there {verb} {runs} (computed)."
-
-
-def attempt_rows(search: SearchResult) -> list[list[str]]:
-    """Return the tried values by outcome, in table rows such as `["lost nodes", "125, 170"]`."""
-    rows = []
-    for edge in edges_of(search):
-        for grade in Grade:
-            values = [entry.value for entry in edge.attempts if entry.grade is grade]
-            if values:
-                listed = ", ".join(f"{value:g}" for value in search.axis.sort(values))
-                rows.append([edge.describe_grade(grade), listed])
-    return rows

@@ -3,28 +3,50 @@
 A run is good or bad, and the *edge* lies between the two kinds. A search looks for up to two edges,
 one after the other, and each has its own budget of runs:
 
-1. Where nodes are lost, and in the simulator also where the platform no longer recovers. This uses
-   the noise-tolerant bisection of `estimate.py`.
-2. Where the first SLO (a *limit*) breaks, if the experiment has any. This is a plain bisection.
+1. `_NodeStrategy` finds where nodes are lost, and in the simulator also where the platform no
+   longer recovers. It uses the noise-tolerant bisection of `estimate.py`.
+2. `_LimitStrategy` finds where the first SLO (a *limit*) breaks. It is a plain bisection.
 
 Each value follows from the results so far, so a search can continue from its stored runs.
 """
 
 import math
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
-from lab.studies.edge.edges import Edge, LimitEdge, edges_of
-from lab.studies.edge.estimate import PRECISION_FACTOR, RUNS_MAX
-from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, Grade, SearchResult, Trial
-from lab.studies.edge.spec import LIMIT_RUNS_MAX, SearchSpec
+from lab.studies.attempts import RUN_ATTEMPTS_MAX
+from lab.studies.edge.edges import Edge, LimitEdge, NodeEdge, edges_of
+from lab.studies.edge.estimate import ESTIMATE_RUNS_MAX, PRECISION_FACTOR
+from lab.studies.edge.result import (
+    NO_RECOVERY_LINK,
+    NODES_LOST_LINK,
+    Grade,
+    SearchResult,
+    SearchRun,
+)
+from lab.studies.edge.spec import SearchSpec
 from lab.studies.edge.thresholds import estimate_link
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
+
+SIMULATED_RUNS_MAX = 2 * ESTIMATE_RUNS_MAX
+"""In the simulator, lost nodes and the recovery share this budget."""
+
+LIMIT_RUNS_MAX = 7
+"""A search for a broken limit has this many runs; with runs of 200 s it ends within 25 minutes."""
 
 # A search for a broken limit narrows the edge to this factor, and then repeats both sides until
 # each has this many runs. The values are chosen so that a range of a factor of 60 takes six runs.
 LIMIT_PRECISION_FACTOR = 1.3
 LIMIT_RUNS_PER_SIDE = 2
+
+
+def runs_max_per_arm(spec: SearchSpec) -> int:
+    """Return how many runs one search can take on containers, not counting unknown ones."""
+    runs = 0 if spec.limits_only else ESTIMATE_RUNS_MAX
+    if spec.has_limits:
+        runs += LIMIT_RUNS_MAX
+        if spec.at_least is not None:
+            runs += 1  # The required value may need a run of its own.
+    return runs
 
 
 class Bisection:
@@ -37,13 +59,15 @@ class Bisection:
     """
 
     def __init__(
-        self, spec: SearchSpec, result: SearchResult, stored_runs: Sequence[Trial]
+        self, spec: SearchSpec, result: SearchResult, stored_runs: Sequence[SearchRun]
     ) -> None:
         self.result = result
         self._spec = spec
         self._stored_run_count = len(stored_runs)
-        self._runs_for_nodes = 0
-        self._runs_for_limits = 0
+        self._strategies: dict[type[Edge], _NodeStrategy | _LimitStrategy] = {
+            NodeEdge: _NodeStrategy(spec),
+            LimitEdge: _LimitStrategy(spec),
+        }
         for run in stored_runs:
             self.add(run)
 
@@ -51,17 +75,17 @@ class Bisection:
     def next_number(self) -> int:
         return max((run.number for run in self.result.runs), default=0) + 1
 
-    def add(self, run: Trial) -> None:
+    def add(self, run: SearchRun) -> None:
         """Add a completed run, and charge it to the budget of each edge that asked for it."""
-        for edge in edges_of(self.result):
-            # An unknown run, or a stored run that was chosen for another range, uses no budget.
-            if edge.grade(run) is Grade.UNKNOWN or run.value != self._bisect(edge):
-                continue
-            if isinstance(edge, LimitEdge):
-                self._runs_for_limits += 1
-            else:
-                self._runs_for_nodes += 1
+        edges_before_run = edges_of(self.result)
         self.result = replace(self.result, runs=(*self.result.runs, run))
+
+        for edge in edges_before_run:
+            # A stored run does not say which edge chose it, so the choice is made again. It uses no
+            # budget if it is unknown, or if it was chosen for another range.
+            strategy = self._strategies[type(edge)]
+            if edge.grade(run) is not Grade.UNKNOWN and run.value == strategy.next_value(edge):
+                strategy.runs_spent += 1
 
     def next_value(self) -> float | None:
         """Return the value of the next run, or None if the search is over."""
@@ -72,7 +96,10 @@ class Bisection:
         for edge in edges_of(self.result):
             if may_give_up and edge.is_inconclusive:
                 continue
-            if value := self._bisect(edge) or self._undecided_required_value(edge):
+            value = self._strategies[type(edge)].next_value(edge)
+            if value is None:
+                value = self._undecided_required_value(edge)
+            if value is not None:
                 return value
         return None
 
@@ -83,66 +110,85 @@ class Bisection:
             return None
         return None if required in edge.values(Grade.GOOD, Grade.BAD) else required
 
-    def _bisect(self, edge: Edge) -> float | None:
-        """Return the next value for this edge, or None if it is found or its budget is spent."""
-        if isinstance(edge, LimitEdge):
-            return self._next_value_for_limits(edge)
-        return self._next_value_for_losses(edge) or self._next_value_for_recovery()
 
-    def _next_value_for_losses(self, edge: Edge) -> float | None:
-        if self._runs_for_nodes >= RUNS_MAX:
+@dataclass
+class _NodeStrategy:
+    spec: SearchSpec
+    runs_spent: int = 0
+
+    def next_value(self, edge: Edge) -> float | None:
+        value = self._locate_losses(edge)
+        return self._locate_no_recovery(edge.search) if value is None else value
+
+    def _locate_losses(self, edge: Edge) -> float | None:
+        if self.runs_spent >= ESTIMATE_RUNS_MAX:
             return None
-        estimate = estimate_link(self.result, NODES_LOST_LINK)
-        if not estimate.converged:
-            return self._spec.rounded(estimate.next)
+        estimate = estimate_link(edge.search, NODES_LOST_LINK)
+        if estimate.converged:
+            return self._close_remaining_gap(edge)
+        return self.spec.round_value(estimate.next)
 
-        # The estimate tolerates an outlier, which can leave a wide gap before the first bad run.
-        axis = self._spec.axis
-        if edge.first_bad is None or axis.is_up_to(edge.first_bad, axis.harmless):
+    def _close_remaining_gap(self, edge: Edge) -> float | None:
+        """Narrow the gap before the first bad run, if the estimate took that run for an outlier."""
+        axis = self.spec.axis
+        if edge.first_bad is None:
+            return None
+        if not axis.is_milder(axis.harmless, than=edge.first_bad):  # The range has no milder value.
             return None
         if edge.last_good is None:
             return axis.harmless
-        middle = self._middle_of_wide_gap(edge.last_good, edge.first_bad, PRECISION_FACTOR)
+
+        middle = _middle_of_wide_gap(self.spec, edge.last_good, edge.first_bad, PRECISION_FACTOR)
         return middle if middle is not None and axis.contains(middle) else None
 
-    def _next_value_for_recovery(self) -> float | None:
-        # This adds `RUNS_MAX` to the budget, and may use what the search for losses has left.
-        if not self.result.simulated or self._runs_for_nodes >= 2 * RUNS_MAX:
+    def _locate_no_recovery(self, search: SearchResult) -> float | None:
+        has_recovery_phase = bool(search.outcomes(NO_RECOVERY_LINK))
+        if not search.simulated or not has_recovery_phase or self.runs_spent >= SIMULATED_RUNS_MAX:
             return None
-        if not self.result.outcomes(NO_RECOVERY_LINK):  # The experiment has no recovery phase.
-            return None
-        estimate = estimate_link(self.result, NO_RECOVERY_LINK)
-        return None if estimate.converged else self._spec.rounded(estimate.next)
+        estimate = estimate_link(search, NO_RECOVERY_LINK)
+        return None if estimate.converged else self.spec.round_value(estimate.next)
 
-    def _next_value_for_limits(self, edge: Edge) -> float | None:
-        if self._runs_for_limits >= LIMIT_RUNS_MAX:
+
+@dataclass
+class _LimitStrategy:
+    spec: SearchSpec
+    runs_spent: int = 0
+
+    def next_value(self, edge: Edge) -> float | None:
+        """Halve the gap around the edge until it is narrow, try its sides, and confirm them."""
+        if self.runs_spent >= LIMIT_RUNS_MAX:
             return None
 
-        # First, halve the gap around the edge until it is narrow.
-        axis = self._spec.axis
-        mild_side = axis.clamp(edge.last_good or axis.harmless)
-        harsh_side = axis.clamp(edge.first_bad or axis.harmful)
-        middle = self._middle_of_wide_gap(mild_side, harsh_side, LIMIT_PRECISION_FACTOR)
+        mild, harsh = self._gap(edge)
+        middle = _middle_of_wide_gap(self.spec, mild, harsh, LIMIT_PRECISION_FACTOR)
         if middle is not None:
             return middle
+        return next(iter(self._untried_sides(edge) + self._unconfirmed_sides(edge)), None)
 
-        # Then try both sides of the gap, and both ends of the range if one side has no run.
-        tried = edge.values(Grade.GOOD, Grade.BAD)
-        wanted = [mild_side, harsh_side]
+    def _gap(self, edge: Edge) -> tuple[float, float]:
+        """Return the values in the range between which the edge must lie, the mild one first."""
+        axis = self.spec.axis
+        mild = axis.harmless if edge.last_good is None else axis.clamp(edge.last_good)
+        harsh = axis.harmful if edge.first_bad is None else axis.clamp(edge.first_bad)
+        return mild, harsh
+
+    def _untried_sides(self, edge: Edge) -> list[float]:
+        wanted = list(self._gap(edge))
         if edge.last_good is None or edge.first_bad is None:
-            wanted += axis.ends
-        for value in wanted:
-            if value not in tried:
-                return value
+            wanted += self.spec.axis.ends  # No edge is seen yet, so test the whole range.
 
-        # Last, confirm each side.
-        for side in (edge.last_good, edge.first_bad):
-            if side is not None and axis.contains(side) and tried.count(side) < LIMIT_RUNS_PER_SIDE:
-                return side
-        return None
+        tried = edge.values(Grade.GOOD, Grade.BAD)
+        return [value for value in wanted if value not in tried]
 
-    def _middle_of_wide_gap(self, mild: float, harsh: float, precision: float) -> float | None:
-        """Return the rounded geometric mean, or None if the values are within this factor."""
-        middle = self._spec.rounded(math.sqrt(mild * harsh))
-        is_wide = max(mild / harsh, harsh / mild) > precision
-        return middle if is_wide and middle not in (mild, harsh) else None
+    def _unconfirmed_sides(self, edge: Edge) -> list[float]:
+        sides = [side for side in (edge.last_good, edge.first_bad) if side is not None]
+        in_range = filter(self.spec.axis.contains, sides)
+        tried = edge.values(Grade.GOOD, Grade.BAD)
+        return [side for side in in_range if tried.count(side) < LIMIT_RUNS_PER_SIDE]
+
+
+def _middle_of_wide_gap(spec: SearchSpec, mild: float, harsh: float, factor: float) -> float | None:
+    """Return the rounded geometric mean, or None if the values are within this factor."""
+    middle = spec.round_value(math.sqrt(mild * harsh))
+    is_wide = max(mild / harsh, harsh / mild) > factor
+    return middle if is_wide and middle not in (mild, harsh) else None

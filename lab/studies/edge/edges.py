@@ -1,8 +1,11 @@
 """Finds the *edge* in the runs of a search: the place where good runs end and bad ones begin.
 
 A search has up to two edges. For `NodeEdge`, a run is bad if it lost nodes. For `LimitEdge`, it is
-bad if it broke an SLO, which the lab calls a *limit*. For example, if runs with an outage of 60 s
-and 95 s were good, and one with 125 s was bad, `last_good` is 95 and `first_bad` is 125.
+bad if it broke an SLO, which the lab calls a *limit*. For example, with these results by outage:
+
+    60 s good,  80 s failed but is not trusted,  95 s good,  125 s bad
+
+`first_bad` is 125 and `last_good` is 95. But `first_suspect` is 80, so `last_trusted_good` is 60.
 
 Values are ordered from *mild* to *harsh*, that is from the harmless to the harmful end of the
 range. A value is None if no run lies on that side of the edge.
@@ -14,8 +17,8 @@ from dataclasses import dataclass
 from lab.checkers.limits import LimitResult
 from lab.core.formatting import NBSP
 from lab.report.sweep.attempts import Attempt
-from lab.studies.edge.result import NODES_LOST_LINK, Grade, SearchAttempt, SearchResult, Trial
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX
+from lab.studies.attempts import RUN_ATTEMPTS_MAX
+from lab.studies.edge.result import NODES_LOST_LINK, Grade, SearchAttempt, SearchResult, SearchRun
 
 
 def edges_of(search: SearchResult) -> list["Edge"]:
@@ -35,7 +38,7 @@ class Edge(ABC):
     search: SearchResult
 
     @abstractmethod
-    def grade(self, run: Trial) -> Grade: ...
+    def grade(self, run: SearchRun) -> Grade: ...
 
     @abstractmethod
     def looks_bad(self, attempt: Attempt) -> bool:
@@ -53,18 +56,15 @@ class Edge(ABC):
         values = [run.value for run in self.search.runs if self.grade(run) in grades]
         return self.search.axis.sort(values)
 
-    @property
-    def attempts(self) -> list[SearchAttempt]:
-        """Return every attempt, completed or not, in the order in which they ran."""
-        attempts = list(self.search.unfinished)
-        for run in self.search.runs:
-            attempt = Attempt(f"run {run.number}", run.verdict, run.href, round=run.number)
-            attempts.append(SearchAttempt(run.value, attempt, self.grade(run)))
-        return sorted(attempts, key=lambda entry: entry.attempt.round)
+    def grade_attempt(self, entry: SearchAttempt) -> Grade:
+        return self.grade(entry.run) if entry.run else Grade.UNKNOWN
+
+    def attempts_with(self, grade: Grade) -> list[SearchAttempt]:
+        return [entry for entry in self.search.attempts if self.grade_attempt(entry) is grade]
 
     @property
     def is_inconclusive(self) -> bool:
-        """Return whether the latest runs are all unknown, which makes a search give up."""
+        """Return whether no recent run has a clear result. That includes a search without runs."""
         latest_runs = self.search.runs[-RUN_ATTEMPTS_MAX:]
         return all(self.grade(run) is Grade.UNKNOWN for run in latest_runs)
 
@@ -82,35 +82,36 @@ class Edge(ABC):
     def first_suspect(self) -> float | None:
         """Return the mildest value up to `last_good` at which an unknown attempt looked bad.
 
-        Such an attempt leaves the edge open. Some reasons to distrust a run apply only to bad runs,
-        so repeating the run until it is good would hide the failure.
+        Such an attempt leaves the edge open. A run is distrusted if, for example, a slow machine
+        could explain its failure. So repeating a run until it is good could hide a real failure.
         """
         last_good = self.last_good
         if last_good is None:
             return None
 
         axis = self.search.axis
-        unknown = [entry for entry in self.attempts if entry.grade is Grade.UNKNOWN]
+        unknown = self.attempts_with(Grade.UNKNOWN)
         suspects = [entry.value for entry in unknown if self.looks_bad(entry.attempt)]
         before_edge = [value for value in suspects if axis.is_up_to(value, last_good)]
         return min(before_edge, key=axis.step_of_value, default=None)
 
     @property
-    def last_safe(self) -> float | None:
+    def last_trusted_good(self) -> float | None:
         """Return `last_good`, or the last good value before `first_suspect` if there is one."""
-        return self._last_good_before(self.first_suspect or self.first_bad)
+        suspect = self.first_suspect
+        return self.last_good if suspect is None else self._last_good_before(suspect)
 
     @property
     def sides(self) -> list[float]:
-        """Return `last_safe` and `first_bad`, as far as they exist."""
-        return [value for value in (self.last_safe, self.first_bad) if value is not None]
+        """Return `last_trusted_good` and `first_bad`, as far as they exist."""
+        return [value for value in (self.last_trusted_good, self.first_bad) if value is not None]
 
     def grade_up_to(self, value: float) -> Grade:
         """Grade the range up to this value. It is `UNKNOWN` between the two sides of the edge."""
         axis = self.search.axis
         if self.first_bad is not None and axis.is_up_to(self.first_bad, value):
             return Grade.BAD
-        if self.last_safe is not None and axis.is_up_to(value, self.last_safe):
+        if self.last_trusted_good is not None and axis.is_up_to(value, self.last_trusted_good):
             return Grade.GOOD
         return Grade.UNKNOWN
 
@@ -124,7 +125,7 @@ class Edge(ABC):
 class NodeEdge(Edge):
     """Locates the value from which nodes are lost."""
 
-    def grade(self, run: Trial) -> Grade:
+    def grade(self, run: SearchRun) -> Grade:
         return run.grade_by_link(NODES_LOST_LINK)
 
     def looks_bad(self, attempt: Attempt) -> bool:
@@ -146,7 +147,7 @@ class NodeEdge(Edge):
 class LimitEdge(Edge):
     """Locates the value from which a limit breaks, and tells which limit that is."""
 
-    def grade(self, run: Trial) -> Grade:
+    def grade(self, run: SearchRun) -> Grade:
         return run.grade_by_limits()
 
     def looks_bad(self, attempt: Attempt) -> bool:
@@ -160,7 +161,7 @@ class LimitEdge(Edge):
         }[grade]
 
     def format_value(self, value: float) -> str:
-        # The texts about nodes keep their released wording, which lacks this unit.
+        # `NodeEdge` omits this unit, so that its answers in edge.json and junit.xml stay the same.
         if self.search.field.endswith("_ms"):
             return f"{value:g}{NBSP}ms"
         return super().format_value(value)
@@ -172,8 +173,7 @@ class LimitEdge(Edge):
         names = list(dict.fromkeys(limit.name for limit in results))
 
         broken = [name for name in names if self.limit_values(name, "broken")]
-        step_of_value = self.search.axis.step_of_value
-        broken.sort(key=lambda name: step_of_value(self.limit_values(name, "broken")[0]))
+        broken.sort(key=self._first_broken_step)
         return broken + [name for name in names if name not in broken]
 
     @property
@@ -184,7 +184,7 @@ class LimitEdge(Edge):
         first_bad = self.first_bad
         return [name for name in self.limit_names if first_bad in self.limit_values(name, "broken")]
 
-    def limit_results(self, name: str) -> list[tuple[Trial, LimitResult]]:
+    def limit_results(self, name: str) -> list[tuple[SearchRun, LimitResult]]:
         """Return each conclusive run with its result for this limit, mildest first."""
         step_of_value = self.search.axis.step_of_value
         results = []
@@ -196,6 +196,10 @@ class LimitEdge(Edge):
         """Return the values at which this limit was "kept" or "broken", mildest first."""
         return [run.value for run, limit in self.limit_results(name) if limit.status == status]
 
+    def _first_broken_step(self, name: str) -> float:
+        mildest_broken, *_ = self.limit_values(name, "broken")
+        return self.search.axis.step_of_value(mildest_broken)
+
     @property
-    def _conclusive_runs(self) -> list[Trial]:
+    def _conclusive_runs(self) -> list[SearchRun]:
         return [run for run in self.search.runs if self.grade(run) is not Grade.UNKNOWN]

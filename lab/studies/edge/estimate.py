@@ -8,9 +8,9 @@ if that candidate were the threshold. The next run is at the weighted median.
 import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from itertools import accumulate
 from statistics import NormalDist
-from typing import Literal
 
 CANDIDATE_STEP_FACTOR = 1.09
 """Neighbouring candidates differ by this factor, which is finer than runs can tell apart."""
@@ -31,16 +31,28 @@ PRIOR_FAR_FROM_HINT = 0.1
 OUTLIER_SHARE = 0.03
 NOISE_LOG2 = 0.2
 
-RUNS_MIN = 3
-RUNS_MAX = 8
+ESTIMATE_RUNS_MIN = 3
+ESTIMATE_RUNS_MAX = 8
+"""Callers stop after this many runs, even if the estimate has not converged."""
+
 PRECISION_FACTOR = 1.26
-"""The search ends when 80 % of the weight is within this factor, or after `RUNS_MAX` runs."""
+"""An estimate converges when its likely values differ by at most this factor."""
+
+LIKELY_QUANTILES = (0.1, 0.9)
+"""The candidates between these quantiles are *likely*. They have 80 % of the weight."""
+WEIGHT_SHARE_OUTSIDE = 0.8
+"""An estimate also converges when this share of the weight lies on one side of the range."""
 
 Outcomes = Sequence[tuple[float, bool]]
 """The value of each run and whether it did harm, such as `[(95, False), (170, True)]`."""
 
-EdgeFound = Literal["edge", "none", "all"]
-"""Whether the range contains the edge, or else whether none or all of its values are harmful."""
+
+class EdgeFound(StrEnum):
+    """Says whether the searched range contains the threshold. edge.json has these values."""
+
+    IN_RANGE = "edge"
+    NONE_HARMFUL = "none"
+    ALL_HARMFUL = "all"
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,14 +121,14 @@ class ThresholdEstimate:
 
     Args:
         found: where the threshold lies relative to the range.
-        middle: the weighted median of the candidates.
+        median: the weighted median of the candidates.
         likely: the two values that enclose 80 % of the weight, the harmless one first.
         next: the value for the next run.
         converged: whether no further run is needed.
     """
 
     found: EdgeFound
-    middle: float
+    median: float
     likely: tuple[float, float]
     next: float
     converged: bool
@@ -129,43 +141,44 @@ def estimate_threshold(
     weights = _weigh_candidates(axis, outcomes, hint)
 
     # These three are steps: 0 is the harmless end of the range, and `axis.steps` the harmful end.
-    low = _step_at_quantile(weights, 0.1)
+    low, high = (_step_at_quantile(weights, share) for share in LIKELY_QUANTILES)
     median = _step_at_quantile(weights, 0.5)
-    high = _step_at_quantile(weights, 0.9)
 
-    # The search is over once the weight is concentrated between a harmless and a harmful run, or
-    # once 80 % of it lies on one side of the range.
     is_narrow = (high - low) * math.log(CANDIDATE_STEP_FACTOR) <= math.log(PRECISION_FACTOR)
-    has_both_outcomes = len({harmed for _, harmed in outcomes}) == 2
-    is_beyond_range = _step_at_quantile(weights, 0.2) > axis.steps
-    is_before_range = _step_at_quantile(weights, 0.8) < 0
-    is_settled = (is_narrow and has_both_outcomes) or is_beyond_range or is_before_range
+    has_both_outcomes = {harmed for _, harmed in outcomes} == {True, False}
+    is_settled = (is_narrow and has_both_outcomes) or _is_outside_range(axis, weights)
 
-    found: EdgeFound = "edge"
+    found = EdgeFound.IN_RANGE
     if median > axis.steps:
-        found = "none"
+        found = EdgeFound.NONE_HARMFUL
     elif median < 0:
-        found = "all"
+        found = EdgeFound.ALL_HARMFUL
 
     return ThresholdEstimate(
         found=found,
-        middle=axis.value_at_step(median),
+        median=axis.value_at_step(median),
         likely=(axis.value_at_step(low), axis.value_at_step(high)),
         next=axis.value_at_step(min(max(median, 0), axis.steps)),
-        converged=len(outcomes) >= RUNS_MIN and is_settled,
+        converged=len(outcomes) >= ESTIMATE_RUNS_MIN and is_settled,
     )
 
 
 def runs_needed(axis: SearchAxis, edge: float, hint: float | None = None) -> int:
     """Return how many runs a search takes if exactly the values beyond `edge` are harmful."""
     outcomes: list[tuple[float, bool]] = []
-    while len(outcomes) < RUNS_MAX:
+    while len(outcomes) < ESTIMATE_RUNS_MAX:
         estimate = estimate_threshold(axis, outcomes, hint)
         if estimate.converged:
             break
         is_harmful = axis.is_milder(edge, than=estimate.next)
         outcomes.append((estimate.next, is_harmful))
     return len(outcomes)
+
+
+def _is_outside_range(axis: SearchAxis, weights: dict[int, float]) -> bool:
+    is_before = _step_at_quantile(weights, WEIGHT_SHARE_OUTSIDE) < 0
+    is_beyond = _step_at_quantile(weights, 1 - WEIGHT_SHARE_OUTSIDE) > axis.steps
+    return is_before or is_beyond
 
 
 def _weigh_candidates(axis: SearchAxis, outcomes: Outcomes, hint: float | None) -> dict[int, float]:
@@ -183,7 +196,6 @@ def _weigh_candidates(axis: SearchAxis, outcomes: Outcomes, hint: float | None) 
 
 
 def _prior_weight(axis: SearchAxis, step: int, hint: float | None) -> float:
-    """Return the weight of the candidate at this step before the first run."""
     if hint is None:
         return 1.0 if 0 <= step <= axis.steps else PRIOR_OUTSIDE_RANGE
 

@@ -1,8 +1,15 @@
 """Gives the result of an edge search to other programs: as pass or fail, JUnit XML and JSON.
 
 There is one `SearchResult` for each *arm*, a variant of the experiment. It has up to two *edges*:
-the value from which nodes are lost, and the value from which an SLO (a *limit*) breaks. A search
-passes if it has an answer. With `--at-least`, every run up to that value must also be good.
+the value from which nodes are lost, and the value from which an SLO (a *limit*) breaks.
+
+    the search                                   check_result   JUnit
+    has too few clear runs to answer             error          error
+    has a bad run up to `--at-least`             failure        failure
+    finds no edge, and has no `--at-least`       passed         failure
+    has any other answer                         passed         passed
+
+The third row differs because JUnit's test case claims that "the edge is found".
 """
 
 from collections.abc import Iterator, Sequence
@@ -19,7 +26,7 @@ from lab.studies.edge.result import (
     Grade,
     SearchAttempt,
     SearchResult,
-    Trial,
+    SearchRun,
 )
 from lab.studies.edge.shipper import lines_lost
 from lab.studies.edge.thresholds import (
@@ -44,12 +51,13 @@ def check_result(search: SearchResult, at_least: float | None) -> Outcome:
 
 def _check_edge(edge: Edge, at_least: float | None) -> Outcome:
     if at_least is None:
-        return "error" if edge.is_inconclusive or edge.first_suspect else "passed"
-
-    grade = edge.grade_up_to(at_least)
-    if grade is Grade.BAD:
-        return "failure"
-    return "error" if grade is Grade.UNKNOWN or edge.is_inconclusive else "passed"
+        is_open = edge.first_suspect is not None
+    else:
+        grade = edge.grade_up_to(at_least)
+        if grade is Grade.BAD:
+            return "failure"
+        is_open = grade is Grade.UNKNOWN
+    return "error" if is_open or edge.is_inconclusive else "passed"
 
 
 def as_junit(
@@ -59,10 +67,10 @@ def as_junit(
     cases = []
     for search in searches:
         if at_least is None:
-            arm_cases = [_edge_case(search)]
+            arm_cases = [_edge_found_test(search)]
         else:
-            arm_cases = [_required_value_case(edge, at_least) for edge in edges_of(search)]
-        arm_cases += _attempt_cases(search, at_least)
+            arm_cases = [_required_value_test(edge, at_least) for edge in edges_of(search)]
+        arm_cases += _attempt_tests(search, at_least)
 
         prefix = f"{search.arm}: " if search.arm else ""
         cases += [replace(case, name=prefix + case.name) for case in arm_cases]
@@ -72,10 +80,10 @@ def as_junit(
     return render_junit_xml(suite, cases, {"world": world}, summary, {"time": "0.000"})
 
 
-def _edge_case(search: SearchResult) -> JunitCase:
-    """Return a case that passes only if the search has runs on both sides of the edge."""
-    has_good_side = all(edge.last_safe for edge in edges_of(search))
-    has_bad_side = any(edge.first_bad for edge in edges_of(search))
+def _edge_found_test(search: SearchResult) -> JunitCase:
+    # A good run must be good in every respect, whereas one kind of failure makes a run bad.
+    has_good_side = all(edge.last_trusted_good is not None for edge in edges_of(search))
+    has_bad_side = any(edge.first_bad is not None for edge in edges_of(search))
 
     outcome = check_result(search, at_least=None)
     if outcome == "passed" and not (has_good_side and has_bad_side):
@@ -83,61 +91,61 @@ def _edge_case(search: SearchResult) -> JunitCase:
     return JunitCase("the edge is found", outcome, describe_result(search))
 
 
-def _required_value_case(edge: Edge, at_least: float) -> JunitCase:
+def _required_value_test(edge: Edge, at_least: float) -> JunitCase:
     claim = "limits are kept with" if isinstance(edge, LimitEdge) else "nodes survive"
     name = f"{claim} {edge.search.field}={at_least:g}"
     return JunitCase(name, _check_edge(edge, at_least), describe_edge(edge))
 
 
-def _attempt_cases(search: SearchResult, at_least: float | None) -> Iterator[JunitCase]:
-    # All edges list the same attempts in the same order, but each gives its own grades.
-    for entries in zip(*(edge.attempts for edge in edges_of(search)), strict=True):
-        value = entries[0].value
-        attempt = entries[0].attempt
-        grades = {entry.grade for entry in entries}
+def _attempt_tests(search: SearchResult, at_least: float | None) -> Iterator[JunitCase]:
+    edges = edges_of(search)
+    for entry in search.attempts:
+        grades = {edge.grade_attempt(entry) for edge in edges}
 
         # A bad run fails its case only up to `at_least`, because a search must cross the edge.
-        must_be_good = at_least is not None and search.axis.is_up_to(value, at_least)
+        must_be_good = at_least is not None and search.axis.is_up_to(entry.value, at_least)
         outcome: Outcome = "passed"
         if Grade.BAD in grades and must_be_good:
             outcome = "failure"
         elif Grade.UNKNOWN in grades:
             outcome = "skipped"
 
-        name = f"{attempt.name} with {search.field}={value:g}"
-        yield JunitCase(name, outcome, attempt.describe())
+        name = f"{entry.attempt.name} with {search.field}={entry.value:g}"
+        yield JunitCase(name, outcome, entry.attempt.describe())
 
 
 def as_json(experiment: str, world: str, searches: Sequence[SearchResult]) -> dict[str, Any]:
-    """Return the content of `edge.json`."""
+    """Return the content of `edge.json`. `world` says where the runs took place, such as "sim"."""
     arms = [_arm_as_json(search) for search in searches]
     return {"experiment": experiment, "world": world, "arms": arms}
 
 
 def _arm_as_json(search: SearchResult) -> dict[str, Any]:
-    arm: dict[str, Any] = {
+    limit_edge = {"limit_edge": _limit_edge_as_json(search)} if search.has_limits else {}
+    node_edge = NodeEdge(search)
+    loss_values = [] if search.limits_only else node_edge.sides
+    return {
         "arm": search.arm,
         "field": search.field,
         "from": search.axis.harmless,
         "to": search.axis.harmful,
         "answer": describe_result(search),
         "edges": _thresholds_as_json(search),
+        **limit_edge,
+        "losses": [_losses_as_json(node_edge, value) for value in loss_values],
+        "runs": [_run_as_json(run, has_limits=search.has_limits) for run in search.runs],
+        "attempts": [_attempt_as_json(entry) for entry in search.attempts],
+        "runs_saved": runs_saved_by_hint(search),
     }
-    if search.has_limits:
-        limit_edge = LimitEdge(search)
-        arm["limit_edge"] = {
-            "first": limit_edge.first_broken_limits,
-            "kept": limit_edge.last_safe,
-            "broken": limit_edge.first_bad,
-        }
 
-    node_edge = NodeEdge(search)
-    loss_values = [] if search.limits_only else node_edge.sides
-    arm["losses"] = [_losses_as_json(node_edge, value) for value in loss_values]
-    arm["runs"] = [_run_as_json(run, has_limits=search.has_limits) for run in search.runs]
-    arm["attempts"] = [_attempt_as_json(entry) for entry in node_edge.attempts]
-    arm["runs_saved"] = runs_saved_by_hint(search)
-    return arm
+
+def _limit_edge_as_json(search: SearchResult) -> dict[str, Any]:
+    edge = LimitEdge(search)
+    return {
+        "first": edge.first_broken_limits,
+        "kept": edge.last_trusted_good,
+        "broken": edge.first_bad,
+    }
 
 
 def _thresholds_as_json(search: SearchResult) -> dict[str, Any]:
@@ -152,6 +160,7 @@ def _thresholds_as_json(search: SearchResult) -> dict[str, Any]:
 def _threshold_as_json(
     search: SearchResult, link: int, threshold: Threshold | None
 ) -> dict[str, Any] | None:
+    """Describe the threshold of a *link*, which is a numbered step of the cascading failure."""
     if threshold is None:
         return None
 
@@ -159,7 +168,7 @@ def _threshold_as_json(
     if threshold.value is not None:
         likely = [float(f"{value:.3g}") for value in estimate_link(search, link).likely]
     return {
-        "found": threshold.found,
+        "found": threshold.found.value,
         "value": threshold.value,
         "exceptions": search.axis.sort([*threshold.bad_exceptions, *threshold.good_exceptions]),
         "likely": likely,
@@ -177,7 +186,7 @@ def _losses_as_json(edge: NodeEdge, value: float) -> dict[str, Any]:
     }
 
 
-def _run_as_json(run: Trial, *, has_limits: bool) -> dict[str, Any]:
+def _run_as_json(run: SearchRun, *, has_limits: bool) -> dict[str, Any]:
     fields: dict[str, Any] = {
         "value": run.value,
         "nodes_lost": JSON_BY_GRADE[run.grade_by_link(NODES_LOST_LINK)],

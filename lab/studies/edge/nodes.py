@@ -16,23 +16,24 @@ from lab.report.sweep.proportions import format_count
 from lab.studies.edge.edges import NodeEdge
 from lab.studies.edge.result import (
     BACKLOG_FIELD,
+    KAFKA_AWAY_LINK,
     NO_RECOVERY_LINK,
+    NODE_STARVED_LINK,
     NODES_LOST_LINK,
     Grade,
     SearchResult,
 )
-from lab.studies.edge.thresholds import loss_threshold, recovery_threshold
+from lab.studies.edge.thresholds import Threshold, loss_threshold, recovery_threshold
 
-KAFKA_AWAY_LINK = 0
-EFFECT_LINKS = range(2, NO_RECOVERY_LINK)
-"""The links before these are the outage and its backlog, which the experiment itself causes."""
+EFFECT_LINKS = range(NODE_STARVED_LINK, NO_RECOVERY_LINK)
+"""These links, including the loss of nodes, are effects. The experiment causes the earlier ones."""
 
 
 def node_sentences(search: SearchResult) -> Iterator[str]:
     """Say what the nodes survive, what happens beyond that, and whether the platform recovers."""
     edge = NodeEdge(search)
     node = search.node_noun
-    yield _describe_survival(search, edge.last_safe, edge.first_bad)
+    yield _describe_survival(search, edge.last_trusted_good, edge.first_bad)
 
     if edge.first_bad is not None:
         yield _describe_loss(search, edge.first_bad)
@@ -56,14 +57,7 @@ def node_sentences(search: SearchResult) -> Iterator[str]:
 
 
 def _describe_survival(search: SearchResult, survived: float | None, lost: float | None) -> str:
-    """Return the first sentence, given the values on both sides of the edge, if they exist."""
-    if search.simulated:
-        nodes = f"The simulated {search.node_noun}s"
-    elif search.on_kind and any(run.verdict.shippers for run in search.runs):
-        nodes = f"The lab's {search.node_noun}s"  # This test promises nothing for the user's nodes.
-    else:
-        nodes = f"Your {search.node_noun}s"
-
+    nodes = _name_nodes(search)
     if survived is not None and lost is not None:
         return f"{nodes} survive {_describe_stress(search, survived)}."
     if survived is not None:
@@ -78,6 +72,17 @@ def _describe_survival(search: SearchResult, survived: float | None, lost: float
     if search.simulated:
         return "No simulated run shows whether nodes are lost."
     return "No run shows whether nodes are lost."
+
+
+def _name_nodes(search: SearchResult) -> str:
+    if search.simulated:
+        return f"The simulated {search.node_noun}s"
+
+    # A log shipper is tested on nodes that the lab starves, which says nothing about the user's.
+    tests_shipper = any(run.verdict.shippers for run in search.runs)
+    if search.on_kind and tests_shipper:
+        return f"The lab's {search.node_noun}s"
+    return f"Your {search.node_noun}s"
 
 
 def _describe_stress(search: SearchResult, value: float) -> str:
@@ -97,7 +102,9 @@ def _describe_loss(search: SearchResult, value: float) -> str:
     if not search.has_injected_loss:
         return f"With {setting}, {_describe_path_to_loss(verdict)}."
 
-    count = len(verdict.link(NODES_LOST_LINK).evidence["nodes"])
+    # The fault itself took nodes down, so only the others count.
+    other_lost_nodes = verdict.link(NODES_LOST_LINK).evidence["nodes"]
+    count = len(other_lost_nodes)
     if count == 1:
         return f"With {setting}, 1 other node was lost after the injected loss."
     return f"With {setting}, {pluralize(count, 'other node')} were lost after the injected loss."
@@ -129,8 +136,8 @@ def _recovery_sentences(search: SearchResult) -> Iterator[str]:
     # If exactly the runs that lost nodes stayed down, a second threshold would add nothing.
     mirrors_losses = search.outcomes(NO_RECOVERY_LINK) == search.outcomes(NODES_LOST_LINK)
     if recovered and stayed_down and mirrors_losses:
-        count = format_count(0, stayed_down)
-        yield f"Of the runs that lost nodes, {count} recovered by themselves."
+        none_of_them = format_count(0, stayed_down)
+        yield f"Of the runs that lost nodes, {none_of_them} recovered by themselves."
         return
 
     if threshold.value is None:
@@ -140,14 +147,18 @@ def _recovery_sentences(search: SearchResult) -> Iterator[str]:
         value = search.format_value(threshold.value)
         direction = "on" if search.axis.is_rising else "down"
         yield f"From {value} {direction}, the platform does not recover by itself."
+    yield from _recovery_exceptions(search, threshold)
 
-    exceptions = []
-    if values := threshold.bad_exceptions:
-        exceptions.append(f"it did not recover with {_list_values(search, values)}")
-    if values := threshold.good_exceptions:
-        exceptions.append(f"it recovered with {_list_values(search, values)}")
-    if exceptions:
-        yield f"Exceptions: {', and '.join(exceptions)}."
+
+def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator[str]:
+    """Yield at most one sentence, such as "Exceptions: it recovered with 170 s"."""
+    clauses = []
+    if stayed_down_before := threshold.bad_exceptions:
+        clauses.append(f"it did not recover with {_list_values(search, stayed_down_before)}")
+    if recovered_beyond := threshold.good_exceptions:
+        clauses.append(f"it recovered with {_list_values(search, recovered_beyond)}")
+    if clauses:
+        yield f"Exceptions: {', and '.join(clauses)}."
 
 
 def _list_values(search: SearchResult, values: Sequence[float]) -> str:

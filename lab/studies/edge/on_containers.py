@@ -9,6 +9,7 @@ import json
 import shutil
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from fnmatch import fnmatch
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -24,22 +25,28 @@ from lab.studies.attempts import (
     report_href,
     run_name,
 )
-from lab.studies.duration import estimate_images_min, estimate_run_s
-from lab.studies.edge.estimate import RUNS_MAX, RUNS_MIN
+from lab.studies.control import run_in_full
+from lab.studies.duration import estimate_image_minutes, estimate_run_s
+from lab.studies.edge.bisection import runs_max_per_arm
+from lab.studies.edge.estimate import ESTIMATE_RUNS_MAX, ESTIMATE_RUNS_MIN
 from lab.studies.edge.result import (
-    NO_RECOVERY_LINK,
-    NODES_LOST_LINK,
     SearchAttempt,
     SearchResult,
-    Trial,
+    SearchRun,
 )
-from lab.studies.edge.search import HintsByArm, PublishResults, continue_search, search_in_simulator
-from lab.studies.edge.spec import RUN_NAME_GLOB, SearchSpec, field_value, run_number
-from lab.studies.edge.thresholds import estimate_link
-from lab.studies.fix import extend_to_outlast
-from lab.studies.shared_caps import must_keep_caps, shares_sizing
+from lab.studies.edge.search import HintsByArm, PublishResults, continue_search
+from lab.studies.edge.spec import (
+    RUN_NAME_GLOB,
+    PlannedSearchRun,
+    SearchSpec,
+    is_run_of,
+    run_number,
+    value_in_experiment,
+)
+from lab.studies.edge.thresholds import estimate_hints
+from lab.studies.shared_caps import Sharing, SizingSource, sharing_between
 from lab.studies.study import Study
-from lab.studies.sweep.plan import PlannedRun, Variant
+from lab.studies.sweep.plan import Variant
 
 if TYPE_CHECKING:
     from lab.studies.containers import ContainerRunner
@@ -61,110 +68,85 @@ class ContainerSearch:
         """Start or continue the search, and return the result of each arm.
 
         Raises:
-            LabError: a run was refused, aborted or not healed; the same command continues.
+            LabError: a run was refused, aborted or left a fault behind.
         """
-        spec = self.spec
-        self.console.line(describe_duration(spec))
-        harshest = spec.experiments_at(spec.axis.harmful)
-        if spec.plan.is_on_kind and (minutes := estimate_images_min(harshest)):
-            self.console.line(f"Before that, pulling or building images takes up to {minutes} min.")
-
+        self._announce_duration()
         stored = self._read_completed_runs()
         if not stored:
-            # Without a finished run the study may have been changed, which outdates its hints.
-            shutil.rmtree(self.study.folder / HINTS_FOLDER, ignore_errors=True)
-            self.runner.prepare(harshest, spec.runs_max)  # Fail before the minutes of simulation.
+            self._start_afresh()
 
         # The simulator does not know the nodes of an existing cluster. Without a hint, the search
         # starts in the middle of the range, as a search for a broken limit always does.
-        hints = self._simulate_hints() if spec.plan.is_on_kind and not spec.limits_only else {}
+        can_get_hints = self.spec.plan.is_on_kind and not self.spec.limits_only
+        hints = self._simulate_hints() if can_get_hints else {}
 
-        def execute(run: PlannedRun, value: float) -> Trial:
-            self.runner.prepare(harshest, spec.runs_max)  # Only the first call does anything.
-            return self._execute(run, value)
-
-        results = continue_search(spec, hints, stored, execute, self._publish_all_attempts)
+        results = continue_search(self.spec, hints, stored, self._execute, self._publish)
         return self._with_unfinished_attempts(results)
 
-    def _read_completed_runs(self) -> dict[str, Trial]:
-        runs = {}
-        for folder in sorted(self.study.folder.glob(RUN_NAME_GLOB)):
-            if verdict := completed_verdict(folder):
-                runs[folder.name] = Trial(
-                    self._read_value(folder), verdict, report_href(folder.name)
-                )
-        return runs
+    def _announce_duration(self) -> None:
+        self.console.line(describe_duration(self.spec))
+        if self.spec.plan.is_on_kind and (minutes := estimate_image_minutes(self._harshest())):
+            self.console.line(f"Before that, pulling or building images takes up to {minutes} min.")
 
-    def _read_value(self, folder: Path) -> float:
-        """Return the value that the varied field had in a stored run."""
-        experiment = json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8"))
-        return field_value(experiment, self.spec.field)
+    def _start_afresh(self) -> None:
+        # Without a finished run the study may have been changed, which outdates its hints.
+        shutil.rmtree(self.study.folder / HINTS_FOLDER, ignore_errors=True)
+        self._prepare_cluster()  # If this fails, it does so before the minutes of simulation.
+
+    def _prepare_cluster(self) -> None:
+        self.runner.prepare(self._harshest(), runs_max_per_arm(self.spec))
+
+    def _harshest(self) -> list[Experiment]:
+        """Return each arm's experiment at the harmful end of the range."""
+        return self.spec.experiments_at(self.spec.axis.harmful)
 
     def _simulate_hints(self) -> HintsByArm:
-        """Search each arm in the simulator, and return the hints of the arms that it supports."""
+        from lab.studies.edge.in_simulator import search_in_simulator  # noqa: PLC0415
+
         folder = self.study.folder / HINTS_FOLDER
         hints = {}
-        for index, arm in enumerate(self.spec.arms):
-            plan = replace(self.spec.plan, world="sim", arms=self.spec.plan.arms[index : index + 1])
-            spec = replace(self.spec, plan=plan, at_least=None)
+        for arm in self.spec.arms:
+            spec = self.spec.simulated_for(arm)
             try:
-                (result,) = search_in_simulator(
-                    spec, self.study, folder, self.console, lambda _: None
-                )
+                results = search_in_simulator(spec, self.study, folder, self.console)
             except LabError as error:
-                self.console.line(
-                    f"{error.failure}, so this search starts in the middle of the range"
-                )
-                continue
-
-            links = [link for link in (NODES_LOST_LINK, NO_RECOVERY_LINK) if result.outcomes(link)]
-            hints[arm] = {link: estimate_link(result, link).middle for link in links}
+                notice = f"{error.failure}, so this search starts in the middle of the range"
+                self.console.line(notice)
+            else:
+                hints[arm] = estimate_hints(results[0])
         return hints
 
-    def _execute(self, run: PlannedRun, value: float) -> Trial:
-        self.console.line(f"run {run.round}: {' '.join(run.variant.settings)}")
+    def _execute(self, run: PlannedSearchRun) -> SearchRun:
+        self._prepare_cluster()  # A continued search needs the cluster only now.
+        self.console.line(f"run {run.number}: {' '.join(run.variant.settings)}")
 
-        # No other run has this value to be compared with, so a run with a fix lasts in full.
-        experiment = extend_to_outlast(self.spec.experiment(run.variant, run.round), other_runs=[])
-        verdict = self.runner.run(run, experiment, self._reference_runs(experiment))
-        return Trial(value, verdict, report_href(run.folder), run.round)
+        # No other run has this value, so none can tell how early it is safe to stop.
+        experiment = run_in_full(self.spec.load_experiment(run.variant, run.number))
+        verdict = self.runner.run(run, experiment, self._sizing_source(experiment))
+        return SearchRun(run.value, verdict, report_href(run.folder_name), run.number)
 
-    def _reference_runs(self, experiment: Experiment) -> list[Path] | None:
-        """Return the runs to copy the nodes' CPU caps from, or None if the run sizes its own.
+    def _sizing_source(self, experiment: Experiment) -> SizingSource | None:
+        """Return the runs to copy the nodes' CPU limits from, or None if the run sets its own.
 
-        Caps are sized from the nodes' load at rest. Caps that were sized for a changed load would
-        cancel that change, so a run with such a load needs the caps of a run with the usual load.
-        If the list is empty, the runner makes an extra run for that purpose.
+        The limits follow the nodes' load at rest. Limits that followed a changed load would cancel
+        that change, so such a run needs those of the usual load, which the first arm has.
         """
-        first_arm_mildest = self.spec.experiments_at(self.spec.axis.harmless)[0]
-        first_arm_harshest = self.spec.experiments_at(self.spec.axis.harmful)[0]
-
-        search_varies_load = must_keep_caps(first_arm_mildest, first_arm_harshest)
-        if search_varies_load:
-            return []  # No run of the search has the usual load.
+        mildest = self.spec.experiments_at(self.spec.axis.harmless)[0]
+        harshest = self._harshest()[0]
+        across_range = sharing_between(mildest, harshest)
+        if across_range is Sharing.CAPS:
+            return SizingSource(runs=[])  # No run has the usual load, so the runner makes one.
 
         earlier_runs = self._conclusive_runs_of(self.spec.arms[0])
-        arm_changes_load = must_keep_caps(first_arm_harshest, experiment)
-        if arm_changes_load:
-            return earlier_runs
-
+        across_arms = sharing_between(harshest, experiment)
+        arm_changes_load = across_arms is Sharing.CAPS
         # Equal nodes are sized only once, because a new sizing can also change the number of pods.
-        search_keeps_nodes = shares_sizing(first_arm_mildest, first_arm_harshest)
-        arm_keeps_nodes = shares_sizing(first_arm_harshest, experiment)
-        if earlier_runs and search_keeps_nodes and arm_keeps_nodes:
-            return earlier_runs
+        has_equal_nodes = across_range is Sharing.MULTIPLE and across_arms is Sharing.MULTIPLE
+        if arm_changes_load or (has_equal_nodes and earlier_runs):
+            return SizingSource(earlier_runs)
         return None
 
-    def _conclusive_runs_of(self, arm: Variant) -> list[Path]:
-        """Return the folders of the arm's conclusive runs, newest first."""
-        folders = [
-            folder
-            for folder in filter(has_conclusive_run, self.study.folder.glob(RUN_NAME_GLOB))
-            if self.spec.is_run_of(arm, folder.name, self._read_value(folder))
-        ]
-        return sorted(folders, key=lambda folder: run_number(folder.name), reverse=True)
-
-    def _publish_all_attempts(self, results: Sequence[SearchResult]) -> None:
+    def _publish(self, results: Sequence[SearchResult]) -> None:
         self.publish(self._with_unfinished_attempts(results))
 
     def _with_unfinished_attempts(self, results: Sequence[SearchResult]) -> list[SearchResult]:
@@ -173,24 +155,42 @@ class ContainerSearch:
             for arm, result in zip(self.spec.arms, results, strict=True)
         ]
 
+    def _read_completed_runs(self) -> dict[str, SearchRun]:
+        runs = {}
+        for folder in sorted(self.study.folder.glob(RUN_NAME_GLOB)):
+            if verdict := completed_verdict(folder):
+                href = report_href(folder.name)
+                runs[folder.name] = SearchRun(self._read_value(folder), verdict, href)
+        return runs
+
+    def _conclusive_runs_of(self, arm: Variant) -> list[Path]:
+        """Return the folders of the arm's conclusive runs, newest first."""
+        names = sorted(self._started_runs_of(arm), key=run_number, reverse=True)
+        folders = [self.study.folder / name for name in names]
+        return list(filter(has_conclusive_run, folders))
+
     def _read_unfinished_attempts(self, arm: Variant) -> list[SearchAttempt]:
-        """Return the arm's attempts that were aborted or interrupted."""
-        value_by_run = {}
+        unfinished = []
+        for name, value in self._started_runs_of(arm).items():
+            number = run_number(name)
+            attempts = read_attempts(self.study.folder / name, f"run {number}", number)
+            aborted = [attempt for attempt in attempts if attempt.completed_verdict is None]
+            unfinished += [SearchAttempt(value, attempt) for attempt in aborted]
+        return unfinished
+
+    def _started_runs_of(self, arm: Variant) -> dict[str, float]:
+        """Return the value of each of the arm's runs that has any attempt, by the run's name."""
+        value_by_name = {}
         for file in sorted(self.study.folder.glob(f"*/{EXPERIMENT_FILE}")):
             name = run_name(file.parent)
-            is_run_of_search = name[0].isdigit()  # The run that only sizes the nodes has no number.
-            # The file is empty if the run was killed as it began.
-            if is_run_of_search and file.stat().st_size > 0:
-                value_by_run[name] = self._read_value(file.parent)
+            was_killed_at_start = file.stat().st_size == 0
+            if fnmatch(name, RUN_NAME_GLOB) and not was_killed_at_start:
+                value_by_name[name] = self._read_value(file.parent)
+        return {name: value for name, value in value_by_name.items() if is_run_of(arm, name, value)}
 
-        unfinished = []
-        for name, value in value_by_run.items():
-            if self.spec.is_run_of(arm, name, value):
-                number = run_number(name)
-                attempts = read_attempts(self.study.folder / name, f"run {number}", number)
-                aborted = [attempt for attempt in attempts if attempt.completed_verdict is None]
-                unfinished += [SearchAttempt(value, attempt) for attempt in aborted]
-        return unfinished
+    def _read_value(self, folder: Path) -> float:
+        experiment = json.loads((folder / EXPERIMENT_FILE).read_text(encoding="utf-8"))
+        return value_in_experiment(experiment, self.spec.field)
 
 
 def describe_duration(spec: SearchSpec) -> str:
@@ -199,16 +199,18 @@ def describe_duration(spec: SearchSpec) -> str:
     def all_arms_s(value: float) -> float:
         return sum(map(estimate_run_s, spec.experiments_at(value)))
 
-    typical_s = all_arms_s(spec.rounded(spec.axis.middle))
+    typical_s = all_arms_s(spec.round_value(spec.axis.middle))
     per_arm = f" for each of {pluralize(len(spec.arms), 'variant')}" if len(spec.arms) > 1 else ""
 
     if spec.has_limits:
-        longest_min = max(map(all_arms_s, spec.axis.ends)) * spec.runs_max / 60
+        runs = runs_max_per_arm(spec)
+        minutes_max = max(map(all_arms_s, spec.axis.ends)) * runs / 60
         return (
-            f"At most {spec.runs_max} runs{per_arm}, together up to {longest_min:.0f} min. "
+            f"At most {runs} runs{per_arm}, together up to {minutes_max:.0f} min. "
             "A run with an unknown verdict is repeated, and stored runs are not."
         )
-    minutes = f"{typical_s * RUNS_MIN / 60:.0f} to {typical_s * RUNS_MAX / 60:.0f} min"
-    return (
-        f"{RUNS_MIN} to {RUNS_MAX} runs{per_arm}, together {minutes}. Stored runs are not repeated."
-    )
+
+    fewest = ESTIMATE_RUNS_MIN
+    most = ESTIMATE_RUNS_MAX
+    minutes = f"{typical_s * fewest / 60:.0f} to {typical_s * most / 60:.0f} min"
+    return f"{fewest} to {most} runs{per_arm}, together {minutes}. Stored runs are not repeated."

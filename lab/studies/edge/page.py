@@ -7,15 +7,24 @@ computes the positions and labels, and `edge.html.j2` draws them.
 
 import math
 from collections.abc import Sequence
-from typing import Any
+from dataclasses import dataclass
+from typing import NamedTuple
 
+from lab.checkers.limits import LimitResult
 from lab.core.formatting import number, pluralize
 from lab.experiments.limits import format_value
+from lab.report.sweep.attempts import Attempt
 from lab.report.template import render_template
 from lab.studies.edge.answer import describe_hint, describe_result
-from lab.studies.edge.edges import LimitEdge, NodeEdge
+from lab.studies.edge.edges import LimitEdge
 from lab.studies.edge.estimate import SearchAxis
-from lab.studies.edge.result import NO_RECOVERY_LINK, NODES_LOST_LINK, Grade, SearchResult, Trial
+from lab.studies.edge.result import (
+    NO_RECOVERY_LINK,
+    NODES_LOST_LINK,
+    Grade,
+    SearchResult,
+    SearchRun,
+)
 from lab.studies.edge.thresholds import loss_threshold, recovery_threshold, round_to_two_digits
 
 AXIS_SECTIONS = 4
@@ -28,8 +37,65 @@ MARGIN_PERCENT = 4
 """The axis leaves this much of the width on each side, for values outside the range."""
 
 LOG_SCALE_FACTOR = 20
-"""Figures that differ by more than this factor get a logarithmic scale. The factor is chosen so
+"""Values that differ by more than this factor get a logarithmic scale. The factor is chosen so
 that a time-out does not hide the bound."""
+
+
+class _Dot(NamedTuple):
+    x: float
+    lane: int
+    css_class: str
+    label: str
+    href: str | None
+
+
+class _Mark(NamedTuple):
+    x: float
+    css_class: str
+    label: str
+
+
+@dataclass(frozen=True, slots=True)
+class _YScale:
+    bottom: float
+    top: float
+    is_logarithmic: bool
+
+    def height(self, value: float) -> float:
+        """Return 0 for `bottom`, and 1 for `top`."""
+        if self.top == self.bottom:
+            return 0.0
+        if self.is_logarithmic:
+            return math.log(value / self.bottom) / math.log(self.top / self.bottom)
+        return (value - self.bottom) / (self.top - self.bottom)
+
+
+class _PlotDot(NamedTuple):
+    x: float
+    run: SearchRun
+    result: LimitResult
+
+
+class _Plot(NamedTuple):
+    name: str
+    breaks_first: bool
+    caption: str
+    scale: _YScale
+    label_by_tick: dict[float, str]
+    label_by_bound: dict[float, str]
+    dots: list[_PlotDot]
+
+
+class _Section(NamedTuple):
+    arm: str
+    answer: str
+    hint: str | None
+    dots: list[_Dot]
+    marks: list[_Mark]
+    ticks: list[tuple[float, str]]
+    plots: list[_Plot]
+    limit_edge_xs: list[float]
+    attempts: list[tuple[str, Attempt]]
 
 
 def render_edge_page(
@@ -43,7 +109,7 @@ def render_edge_page(
         experiment=experiment,
         changes=", ".join(changes),
         field=first_arm.field,
-        rows=[_arm_section(search) for search in searches],
+        sections=[_arm_section(search) for search in searches],
         total=pluralize(sum(len(search.runs) for search in searches), "run"),
         simulated=first_arm.simulated,
         by_limits=first_arm.limits_only,
@@ -52,38 +118,38 @@ def render_edge_page(
     )
 
 
-def _arm_section(search: SearchResult) -> dict[str, Any]:
+def _arm_section(search: SearchResult) -> _Section:
     limit_edge = LimitEdge(search)
-    attempts = [
+    labelled_attempts = [
         (f"{entry.attempt.name}, {search.field}={entry.value:g}", entry.attempt)
-        for entry in NodeEdge(search).attempts
+        for entry in search.attempts
     ]
-    return {
-        "arm": search.arm,
-        "answer": describe_result(search),
-        "hint": describe_hint(search),
-        "dots": _run_dots(search),
-        "marks": _threshold_marks(search),
-        "ticks": _axis_ticks(search.axis),
-        "plots": [_limit_plot(limit_edge, name) for name in limit_edge.limit_names],
-        "edge": sorted(_x_percent(search.axis, value) for value in limit_edge.sides),
-        "attempts": attempts,
-    }
+    return _Section(
+        arm=search.arm,
+        answer=describe_result(search),
+        hint=describe_hint(search),
+        dots=_run_dots(search),
+        marks=_threshold_marks(search),
+        ticks=_axis_ticks(search.axis),
+        plots=[_limit_plot(limit_edge, name) for name in limit_edge.limit_names],
+        limit_edge_xs=sorted(_x_percent(search.axis, value) for value in limit_edge.sides),
+        attempts=labelled_attempts,
+    )
 
 
-def _run_dots(search: SearchResult) -> list[dict[str, Any]]:
+def _run_dots(search: SearchResult) -> list[_Dot]:
     """Return a dot for each run. Dots that would overlap are stacked in lanes."""
-    dots: list[dict[str, Any]] = []
+    dots: list[_Dot] = []
     for run in search.runs:
         x = _x_percent(search.axis, run.value)
-        lane = sum(abs(dot["x"] - x) < DOT_WIDTH_PERCENT for dot in dots)
+        lane = sum(abs(dot.x - x) < DOT_WIDTH_PERCENT for dot in dots)
         css_class, outcome = _classify_run(run, search.node_noun)
         label = f"run {run.number}, {search.field}={run.value:g}: {outcome}"
-        dots.append({"x": x, "lane": lane, "kind": css_class, "label": label, "href": run.href})
+        dots.append(_Dot(x, lane, css_class, label, run.href))
     return dots
 
 
-def _classify_run(run: Trial, node_noun: str) -> tuple[str, str]:
+def _classify_run(run: SearchRun, node_noun: str) -> tuple[str, str]:
     """Return the CSS class of a run's dot, and its outcome in words."""
     if run.grade_by_link(NODES_LOST_LINK) is Grade.UNKNOWN:
         return "unknown", "no clear result, not counted"
@@ -95,13 +161,13 @@ def _classify_run(run: Trial, node_noun: str) -> tuple[str, str]:
         return "down", f"{nodes}, did not recover by itself"
 
     css_class = "lost" if lost_nodes else "survived"
-    if recovery is Grade.UNKNOWN or run.verdict.metastable.verdict is None:
+    was_recovery_judged = run.verdict.metastable.verdict is not None
+    if recovery is Grade.UNKNOWN or not was_recovery_judged:
         return css_class, f"{nodes}, not known whether it recovered"
     return css_class, f"{nodes}, recovered"
 
 
-def _threshold_marks(search: SearchResult) -> list[dict[str, Any]]:
-    """Return a vertical line for each threshold within the range."""
+def _threshold_marks(search: SearchResult) -> list[_Mark]:
     marks = []
     for threshold, css_class, label in (
         (loss_threshold(search), "lost", f"no {search.node_noun} lost up to here"),
@@ -109,7 +175,7 @@ def _threshold_marks(search: SearchResult) -> list[dict[str, Any]]:
     ):
         if threshold and threshold.value is not None:
             x = _x_percent(search.axis, threshold.value)
-            marks.append({"x": x, "kind": css_class, "label": label})
+            marks.append(_Mark(x, css_class, label))
     return marks
 
 
@@ -120,42 +186,38 @@ def _axis_ticks(axis: SearchAxis) -> list[tuple[float, str]]:
     return [(_x_percent(axis, value), number(value)) for value in values]
 
 
-def _limit_plot(edge: LimitEdge, name: str) -> dict[str, Any]:
-    """Plot what one limit measured in each run (its *figure*), and the limit's bounds."""
-    results = edge.limit_results(name)
-    _, limit = results[0]  # Any run's result serves to describe the limit.
-    judged = [(run, result) for run, result in results if result.status != "unknown"]
-
+def _limit_plot(edge: LimitEdge, name: str) -> _Plot:
     bounds = set()
-    for _, result in results:
+    dots = []
+    for run, result in edge.limit_results(name):
         bounds |= {bound for bound in (result.min, result.max) if bound is not None}
-    figures = bounds | {result.value for _, result in judged if result.value is not None}
+        if result.status != "unknown":
+            dots.append(_PlotDot(_x_percent(edge.search.axis, run.value), run, result))
 
-    top = max(figures)
-    is_logarithmic = 0 < min(figures) < top / LOG_SCALE_FACTOR
-    bottom = min(figures) if is_logarithmic else 0
-    heights = _heights(figures, bottom, top, is_logarithmic=is_logarithmic)
+    measured = {dot.result.value for dot in dots if dot.result.value is not None}
+    scale = _choose_scale(bounds | measured)
 
-    labels = {figure: format_value(figure, limit.series, LABEL_DIGITS) for figure in (bottom, top)}
-    title = f"{limit.series} on a logarithmic scale" if is_logarithmic else limit.series
-    return {
-        "name": name,
-        "is_first": name in edge.first_broken_limits,
-        "caption": f"{title}; allowed: {limit.bounds}",
-        "height": heights,
-        "labels": labels,
-        "bounds": {bound: format_value(bound, limit.series) for bound in sorted(bounds)},
-        "dots": [(_x_percent(edge.search.axis, run.value), run, result) for run, result in judged],
-    }
+    _, any_result = edge.limit_results(name)[0]
+    metric = any_result.series
+    title = f"{metric} on a logarithmic scale" if scale.is_logarithmic else metric
+    ticks = (scale.bottom, scale.top)
+    return _Plot(
+        name=name,
+        breaks_first=name in edge.first_broken_limits,
+        caption=f"{title}; allowed: {any_result.bounds}",
+        scale=scale,
+        label_by_tick={tick: format_value(tick, metric, LABEL_DIGITS) for tick in ticks},
+        label_by_bound={bound: format_value(bound, metric) for bound in sorted(bounds)},
+        dots=dots,
+    )
 
 
-def _heights(
-    figures: set[float], bottom: float, top: float, *, is_logarithmic: bool
-) -> dict[float, float]:
-    """Map each figure to its height in the plot, from 0 for `bottom` to 1 for `top`."""
-    scale = math.log if is_logarithmic else float  # `float` leaves a figure as it is.
-    span = scale(top) - scale(bottom) or 1  # A flat plot must not divide by zero.
-    return {figure: (scale(figure) - scale(bottom)) / span for figure in (bottom, *figures)}
+def _choose_scale(values: set[float]) -> _YScale:
+    top = max(values)
+    spans_widely = min(values) < top / LOG_SCALE_FACTOR
+    if spans_widely and min(values) > 0:  # Only positive values have a logarithm.
+        return _YScale(min(values), top, is_logarithmic=True)
+    return _YScale(0, top, is_logarithmic=False)
 
 
 def _x_percent(axis: SearchAxis, value: float) -> float:

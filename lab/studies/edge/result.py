@@ -1,7 +1,9 @@
 """Holds the runs of an edge search, each of which tried one value of the varied field.
 
-As in `git bisect`, a run is good, bad or unknown. It can be graded by its SLOs, which the lab calls
-*limits*, or by a *link*: a numbered step of the cascading failure, which *fires* if it happens.
+As in `git bisect`, a run is good, bad or unknown, and the *edge* is the value at which good runs
+end. A run can be graded by its SLOs, which the lab calls *limits*, or by a *link*: a numbered step
+of the cascading failure, which *fires* if it happens. A run may take several *attempts*, of which
+the last is completed.
 """
 
 from collections.abc import Mapping, Sequence
@@ -15,6 +17,9 @@ from lab.studies.edge.estimate import Outcomes, SearchAxis
 
 BACKLOG_FIELD = "workload.backlog_s"
 
+# `lab.experiments.links` lists all links, in the order in which a cascade fires them.
+KAFKA_AWAY_LINK = 0
+NODE_STARVED_LINK = 2
 NODES_LOST_LINK = 3
 NO_RECOVERY_LINK = 10
 
@@ -28,7 +33,7 @@ class Grade(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Trial:
+class SearchRun:
     """Holds one completed run of a search.
 
     Args:
@@ -65,16 +70,16 @@ class Trial:
 
 @dataclass(frozen=True, slots=True)
 class SearchAttempt:
-    """Holds any execution of a run, completed or not, with its value of the varied field."""
+    """Holds an attempt with its value of the varied field, and its `run` if it was completed."""
 
     value: float
     attempt: Attempt
-    grade: Grade = Grade.UNKNOWN
+    run: SearchRun | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class SearchResult:
-    """Holds the runs of one *arm*, which is a variant of the experiment.
+    """Holds the runs so far of one *arm*, which is a variant of the experiment.
 
     Args:
         arm: the name of the arm; it is empty if there is only one.
@@ -91,12 +96,22 @@ class SearchResult:
     arm: str
     field: str
     axis: SearchAxis
-    runs: Sequence[Trial]
+    runs: Sequence[SearchRun]
     hints: Mapping[int, float]
     simulated: bool = False
     on_kind: bool = False
     limits_only: bool = False
     unfinished: Sequence[SearchAttempt] = ()
+
+    @property
+    def attempts(self) -> list[SearchAttempt]:
+        """Return every attempt, completed or not, in the order in which they ran."""
+        attempts = list(self.unfinished)
+        for run in self.runs:
+            # An `Attempt` comes from sweeps, and has the number of a search's run as its `round`.
+            attempt = Attempt(f"run {run.number}", run.verdict, run.href, round=run.number)
+            attempts.append(SearchAttempt(run.value, attempt, run))
+        return sorted(attempts, key=lambda entry: entry.attempt.round)
 
     @property
     def has_limits(self) -> bool:

@@ -1,52 +1,24 @@
-"""Adapts an edge search to a team's own log shipper, for `lab edge --shipper`.
+"""Adds to the answer of `lab edge --shipper` how many log lines a team's own shipper had lost.
 
-Such a search varies the backlog: the minutes of logs that wait when Kafka returns. This file turns
-the shipper into settings of the experiment. It also adds to the answer how many lines the shipper
-had lost at the *edge*, the backlog from which nodes are lost.
+Such a search varies the backlog: the minutes of logs that wait when Kafka returns. The lines are
+counted on both sides of the *edge*, the backlog from which nodes are lost.
 """
 
-import json
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from lab.core.errors import Refused
 from lab.core.formatting import join_with_and, long_duration, number
 from lab.experiments.real_time import REAL_TIME_PREFIX
-from lab.logs.table import SHIPPERS
 from lab.studies.edge.edges import NodeEdge
-from lab.studies.edge.result import BACKLOG_FIELD, Grade, SearchResult, Trial
-
-SHIPPER_SEARCH_RANGE = f"{BACKLOG_FIELD}=2m..60m"
-"""The harmful end is the longest outage that can be repeated in real time."""
+from lab.studies.edge.result import BACKLOG_FIELD, Grade, SearchResult, SearchRun
 
 
-def shipper_settings(shipper: str | None, values: Sequence[str], version: str) -> list[str]:
-    """Return the `FIELD=VALUE` settings that make an experiment run this shipper, if one is given.
-
-    `shipper` is the name of a stock shipper, or the path of a chart, manifests or a config file.
-    `values` and `version` are those of a Helm chart.
-
-    Raises:
-        Refused: values or a version are given without a chart.
-    """
-    if shipper is None or shipper in SHIPPERS:
-        if values or version:
-            advice = "name the chart with --shipper"
-            raise Refused("use --values or --version", "they belong to a chart", advice)
-        return [f"workload.shipper={shipper}"] if shipper else []
-
-    deployment = {"path": shipper, "values": list(values), "version": version}
-    return [
-        f"workload.deployment.{name}={json.dumps(value, ensure_ascii=False)}"
-        for name, value in deployment.items()
-        if value
-    ]
-
-
-def lines_lost(run: Trial) -> int:
-    """Return the lines that the run's measured shipper lost, without those of evicted pods."""
+def lines_lost(run: SearchRun) -> int:
+    """Return the lines that the run's first shipper lost, without those of evicted pods."""
     shipper = run.verdict.shippers[0]
-    # A stuck shipper has stopped delivering, so the lines that it still holds also count as lost.
-    return shipper.missing_by_shipper if shipper.stuck else shipper.lost - shipper.evicted
+    lost = shipper.lost - shipper.evicted
+    if shipper.stuck:  # It has stopped delivering, so the lines that it still holds are lost too.
+        lost += shipper.backlog
+    return lost
 
 
 def shipper_sentences(search: SearchResult) -> Iterator[str]:
@@ -58,10 +30,8 @@ def shipper_sentences(search: SearchResult) -> Iterator[str]:
     losses = [_describe_loss(search, run) for run in runs]
     yield f"The shipper had lost {join_with_and(losses)}."
 
-    for warning in runs[-1].verdict.warnings:
-        if warning.startswith(REAL_TIME_PREFIX):
-            yield f"A real outage of this length can lose more lines; {warning}."
-            break
+    if advice := _real_time_advice(runs[-1]):
+        yield f"A real outage of this length can lose more lines; {advice}."
     if search.on_kind:
         yield (
             "This compares shippers and settings on the lab's starved nodes, "
@@ -69,8 +39,13 @@ def shipper_sentences(search: SearchResult) -> Iterator[str]:
         )
 
 
-def _latest_measured_runs_at_edge(search: SearchResult) -> list[Trial]:
-    """Return the latest conclusive run that measured a shipper, for each side of the edge."""
+def _real_time_advice(run: SearchRun) -> str | None:
+    """Return the warning "for an outage in real time, run: lab run ...", if the run has it."""
+    warnings = run.verdict.warnings
+    return next((warning for warning in warnings if warning.startswith(REAL_TIME_PREFIX)), None)
+
+
+def _latest_measured_runs_at_edge(search: SearchResult) -> list[SearchRun]:
     edge = NodeEdge(search)
     latest_by_value = {}
     for run in search.runs:
@@ -79,7 +54,7 @@ def _latest_measured_runs_at_edge(search: SearchResult) -> list[Trial]:
     return [latest_by_value[value] for value in edge.sides if value in latest_by_value]
 
 
-def _describe_loss(search: SearchResult, run: Trial) -> str:
+def _describe_loss(search: SearchResult, run: SearchRun) -> str:
     """Return a text such as `no line after 2 min`."""
     lost = lines_lost(run)
     written = run.verdict.shippers[0].written

@@ -2,6 +2,8 @@
 
 Runs are noisy, so a value beyond a threshold can still have a good run. Each threshold therefore
 comes with the runs that contradict it. The terminal, the page and `edge.json` all use it.
+
+A *link* is a numbered step of the cascading failure, and a *hint* is the simulator's threshold.
 """
 
 from collections.abc import Sequence
@@ -17,8 +19,9 @@ class Threshold:
     """States where a failure begins.
 
     Args:
-        found: "edge" if it begins within the range, or else whether "all" or "none" of it fails.
-        value: the threshold, if `found` is "edge".
+        found: whether it begins within the searched range.
+        value: the threshold, if it is within the range. For lost nodes, it is the last good value
+            that was tried. For the recovery, it is an estimate of the first bad value.
         good_exceptions: the value of each run that was good although it lies beyond the threshold.
         bad_exceptions: the value of each run that was bad although it lies before the threshold.
     """
@@ -38,15 +41,17 @@ def loss_threshold(search: SearchResult) -> Threshold | None:
     if not search.outcomes(NODES_LOST_LINK) or edge.first_suspect is not None:
         return None
     if edge.first_bad is None:
-        return Threshold("none")
+        return Threshold(EdgeFound.NONE_HARMFUL)
 
     good_values = edge.values(Grade.GOOD)
-    last_safe = edge.last_safe
-    if last_safe is None:
-        return Threshold("all", good_exceptions=good_values)
+    last_trusted_good = edge.last_trusted_good
+    if last_trusted_good is None:
+        return Threshold(EdgeFound.ALL_HARMFUL, good_exceptions=good_values)
 
-    beyond = [value for value in good_values if search.axis.is_milder(last_safe, than=value)]
-    return Threshold("edge", last_safe, good_exceptions=beyond)
+    beyond = [
+        value for value in good_values if search.axis.is_milder(last_trusted_good, than=value)
+    ]
+    return Threshold(EdgeFound.IN_RANGE, last_trusted_good, good_exceptions=beyond)
 
 
 def recovery_threshold(search: SearchResult) -> Threshold | None:
@@ -56,27 +61,33 @@ def recovery_threshold(search: SearchResult) -> Threshold | None:
     if not recovered and not stayed_down:
         return None
     if not recovered:
-        return Threshold("all")
+        return Threshold(EdgeFound.ALL_HARMFUL)
     if not stayed_down:
-        return Threshold("none")
+        return Threshold(EdgeFound.NONE_HARMFUL)
 
     estimate = estimate_link(search, NO_RECOVERY_LINK)
-    if estimate.found == "all":
-        return Threshold("all", good_exceptions=recovered)
-    if estimate.found == "none":
-        return Threshold("none", bad_exceptions=stayed_down)
+    if estimate.found is EdgeFound.ALL_HARMFUL:
+        return Threshold(EdgeFound.ALL_HARMFUL, good_exceptions=recovered)
+    if estimate.found is EdgeFound.NONE_HARMFUL:
+        return Threshold(EdgeFound.NONE_HARMFUL, bad_exceptions=stayed_down)
 
-    threshold = round_to_two_digits(estimate.middle)
+    threshold = round_to_two_digits(estimate.median)
     beyond = [value for value in recovered if search.axis.is_up_to(threshold, value)]
     before = [value for value in stayed_down if search.axis.is_milder(value, than=threshold)]
-    return Threshold("edge", threshold, good_exceptions=beyond, bad_exceptions=before)
+    return Threshold(EdgeFound.IN_RANGE, threshold, good_exceptions=beyond, bad_exceptions=before)
 
 
 def estimate_link(search: SearchResult, link: int) -> ThresholdEstimate:
-    """Estimate the value at which this step of the cascade happens in half of the runs."""
-    # The simulator's hint is used only for lost nodes.
+    """Estimate the value at which this link happens in half of the runs."""
+    # A hint for the recovery is ignored, because it would outweigh the few runs on containers.
     hint = search.hints.get(link) if link == NODES_LOST_LINK else None
     return estimate_threshold(search.axis, search.outcomes(link), hint)
+
+
+def estimate_hints(simulated: SearchResult) -> dict[int, float]:
+    """Return the thresholds of a simulated search by link, as far as its runs measured them."""
+    links = [link for link in (NODES_LOST_LINK, NO_RECOVERY_LINK) if simulated.outcomes(link)]
+    return {link: estimate_link(simulated, link).median for link in links}
 
 
 def runs_saved_by_hint(search: SearchResult) -> int | None:
@@ -88,7 +99,7 @@ def runs_saved_by_hint(search: SearchResult) -> int | None:
     if hint is None or not search.outcomes(NODES_LOST_LINK):
         return None
 
-    edge = estimate_link(search, NODES_LOST_LINK).middle
+    edge = estimate_link(search, NODES_LOST_LINK).median
     return runs_needed(search.axis, edge) - runs_needed(search.axis, edge, hint)
 
 

@@ -1,6 +1,6 @@
 """Runs a sweep on containers, one run after another.
 
-A *round* runs each variant of the experiment once, and a run whose result is unknown gets further
+A *round* runs each variant of the experiment once, and a run that `must_be_repeated` gets further
 *attempts*. The results are written after each attempt, and the same command continues the sweep.
 """
 
@@ -13,16 +13,26 @@ from lab.core.errors import Aborted, LabError, NotHealed, Refused
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
-from lab.report.sweep.attempts import AttemptsByVariant, must_be_repeated
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant, must_be_repeated
 from lab.report.sweep.conclusion import Conclusion
 from lab.runner.interrupts import Interrupted
-from lab.studies.attempts import completed_verdict, has_conclusive_run, read_attempts
+from lab.studies.attempts import (
+    RUN_ATTEMPTS_MAX,
+    completed_verdict,
+    has_conclusive_run,
+    read_attempts,
+)
 from lab.studies.containers import ContainerRunner
+from lab.studies.control import extend_to_outlast
 from lab.studies.duration import describe_minutes
-from lab.studies.fix import extend_to_outlast
 from lab.studies.study import Study
-from lab.studies.sweep.plan import RUN_ATTEMPTS_MAX, PlannedRun, alternating_runs
-from lab.studies.sweep.results import describe_early_stop, print_results, write_results
+from lab.studies.sweep.plan import PlannedRun, Variant, alternating_runs
+from lab.studies.sweep.results import (
+    attempts_by_variant,
+    describe_early_stop,
+    print_results,
+    write_results,
+)
 from lab.studies.sweep.sizing import SweepSizing
 
 
@@ -42,20 +52,20 @@ class ContainerSweep:
         self._attempted: list[PlannedRun] = []
         self._failed: list[PlannedRun] = []
 
-    def run(self, *, stop_early: bool = False) -> int:
+    def run(self, *, stop_when_decided: bool = False) -> int:
         """Execute the runs that are missing or unknown, and return the number that stay unknown.
 
-        With `stop_early`, no further round starts once the runs have decided between the variants.
+        With `stop_when_decided`, no further round starts once the comparison is decided.
 
         Raises:
             Aborted: some runs failed; the others are finished.
-            LabError: a run was refused, interrupted or not healed, which ends the sweep.
+            LabError: an error has ended the sweep; see `_ends_sweep`.
         """
         self._sizing.warn_of_larger_variant(self._console)
         pending = [run for run in self._all_runs if self._needs_attempt(run)]
         if pending:
             self._prepare(pending)
-            self._execute_rounds(pending, stop_early=stop_early)
+            self._execute_rounds(pending, stop_when_decided=stop_when_decided)
 
         attempts = self._read_attempts()
         write_results(self._study, attempts)
@@ -66,7 +76,7 @@ class ContainerSweep:
         return sum(self._needs_attempt(run) for run in self._attempted)
 
     def _needs_attempt(self, run: PlannedRun) -> bool:
-        verdict = completed_verdict(self._study.folder / run.folder)
+        verdict = completed_verdict(self._study.folder / run.folder_name)
         return verdict is None or must_be_repeated(verdict)
 
     def _prepare(self, pending: Sequence[PlannedRun]) -> None:
@@ -75,12 +85,12 @@ class ContainerSweep:
         self._console.text(f"This takes {minutes} for {pluralize(len(pending), 'run')}.")
         self._runner.prepare(list(self._study.experiments.values()), self._rounds)
 
-    def _execute_rounds(self, pending: Sequence[PlannedRun], *, stop_early: bool) -> None:
+    def _execute_rounds(self, pending: Sequence[PlannedRun], *, stop_when_decided: bool) -> None:
         clock = SystemClock()
         started_s = clock.now_s()
 
         for round_number, runs in groupby(pending, key=lambda run: run.round):
-            if stop_early and Conclusion.from_attempts(self._read_attempts()).is_decided:
+            if stop_when_decided and Conclusion.from_attempts(self._read_attempts()).is_decided:
                 self._console.text(describe_early_stop(round_number - 1, self._rounds))
                 return
             for run in runs:
@@ -98,44 +108,50 @@ class ContainerSweep:
         self._console.text(line)
 
     def _execute(self, run: PlannedRun) -> None:
-        """Execute a run. If it fails in a way that need not affect the next one, only report it."""
         self._attempted.append(run)
         try:
-            self._attempt_until_known(run)
+            self._attempt_and_repeat(run)
         except LabError as error:
-            if isinstance(error, NotHealed | Refused) or isinstance(error.__cause__, Interrupted):
+            if _ends_sweep(error):
                 raise
             self._console.error(error)
             self._failed.append(run)
 
-    def _attempt_until_known(self, run: PlannedRun) -> None:
-        references = self._sizing.reference_runs(run)
-        keep_caps = self._sizing.keeps_caps(run.variant)
-
+    def _attempt_and_repeat(self, run: PlannedRun) -> None:
+        sizing_source = self._sizing.source_for(run)
         for _ in range(RUN_ATTEMPTS_MAX):
             try:
                 experiment = self._experiment_of(run)
-                verdict = self._runner.run(run, experiment, references, keep_caps=keep_caps)
+                verdict = self._runner.run(run, experiment, sizing_source)
             finally:
                 write_results(self._study, self._read_attempts())
             if not must_be_repeated(verdict):
                 return
 
     def _experiment_of(self, run: PlannedRun) -> Experiment:
-        """Return the run's experiment, such that it does not stop earlier than its controls did."""
-        study = self._study
-        experiment = study.experiments[run.variant]
-
-        # A run's *control* has the settings of the first variant, but the run's values of `--vary`.
-        control = replace(study.first_variant, varied=run.variant.varied)
+        """Return the run's experiment, made to watch the recovery as long as its controls did."""
+        experiment = self._study.experiments[run.variant]
+        control = self._control_of(run.variant)
         if run.variant == control:
             return experiment
-        control_runs = [study.folder_of(control, number) for number in range(1, run.round + 1)]
-        return extend_to_outlast(experiment, filter(has_conclusive_run, control_runs))
+
+        folders = [self._study.folder_of(control, number) for number in range(1, run.round + 1)]
+        return extend_to_outlast(experiment, filter(has_conclusive_run, folders))
+
+    def _control_of(self, variant: Variant) -> Variant:
+        """Return the variant to compare with: the first arm, with the same values of `--vary`."""
+        return replace(self._study.first_variant, varied_settings=variant.varied_settings)
 
     def _read_attempts(self) -> AttemptsByVariant:
-        attempts = self._study.empty_attempts()
-        for run in self._all_runs:
-            folder = self._study.folder / run.folder
-            attempts[run.variant.values] += read_attempts(folder, f"round {run.round}", run.round)
-        return attempts
+        def read(run: PlannedRun) -> list[Attempt]:
+            folder = self._study.folder / run.folder_name
+            return read_attempts(folder, f"round {run.round}", run.round)
+
+        return attempts_by_variant(self._study, self._all_runs, read)
+
+
+def _ends_sweep(error: LabError) -> bool:
+    left_fault_behind = isinstance(error, NotHealed)  # It would spoil the next run.
+    needs_other_input = isinstance(error, Refused)
+    was_stopped_by_user = isinstance(error.__cause__, Interrupted)
+    return left_fault_behind or needs_other_input or was_stopped_by_user

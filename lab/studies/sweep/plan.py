@@ -23,14 +23,10 @@ from lab.experiments.locations import Location, parse_location
 SLUG_CHARACTERS_MAX = 200
 """File names can have 255 bytes, including the number of the round and an extension."""
 
-RUN_ATTEMPTS_MAX = 3
-"""A run whose verdict is unknown is tried this often. A cause that outlasts three runs needs the
-user's attention."""
-
 
 @dataclass(frozen=True, slots=True)
 class StudyPlan:
-    """Holds the arguments of a sweep or an edge search. The field names are keys of sweep.json.
+    """Holds the unparsed arguments of a sweep or an edge search, as sweep.json stores them.
 
     Args:
         experiment: the name or path of the experiment.
@@ -68,30 +64,29 @@ class Variant:
     """Combines one arm with one value of each varied field.
 
     Args:
-        varied: `FIELD=VALUE` for each varied field.
+        varied_settings: one setting for each varied field.
         arm: the name of the arm; it is empty if there are no arms.
-        changes: `FIELD=VALUE` for each field that the arm changes.
+        arm_settings: one setting for each field that the arm changes.
     """
 
-    varied: tuple[str, ...]
+    varied_settings: tuple[str, ...] = ()
     arm: str = ""
-    changes: tuple[str, ...] = ()
+    arm_settings: tuple[str, ...] = ()
 
     @property
     def settings(self) -> tuple[str, ...]:
-        """Return all changes that the variant makes to the experiment."""
-        return (*self.changes, *self.varied)
+        return (*self.arm_settings, *self.varied_settings)
 
     @property
     def values(self) -> tuple[str, ...]:
         """Return the variant's cells in a table, such as `("new key", "40")`."""
-        values = tuple(map(value_of, self.varied))
+        values = tuple(map(value_of, self.varied_settings))
         return (self.arm, *values) if self.arm else values
 
     @property
     def title(self) -> str:
         """Return the variant's name for messages, such as `new key, workload.pods=40`."""
-        parts = (self.arm, *self.varied) if self.arm else self.varied
+        parts = (self.arm, *self.varied_settings) if self.arm else self.varied_settings
         return ", ".join(parts)
 
     @property
@@ -103,26 +98,20 @@ class Variant:
 
 @dataclass(frozen=True, slots=True)
 class PlannedRun:
-    """Identifies the run of one variant in one round. Rounds are counted from 1.
-
-    An edge search has no rounds. It numbers its runs with `round`, and gives each its own `name`.
-    """
+    """Identifies the run of one variant in one round. Rounds are counted from 1."""
 
     round: int
     variant: Variant
-    name: str = ""
 
     @property
     def title(self) -> str:
         """Return the name of the run for the terminal, such as `new key, round 2`."""
-        if self.name:
-            return self.name
         if self.variant.title:
             return f"{self.variant.title}, round {self.round}"
         return f"round {self.round}"
 
     @property
-    def folder(self) -> str:
+    def folder_name(self) -> str:
         """Return the name of the run's folder within the study's, such as `02-new-key`."""
         if self.variant.values:
             return f"{self.round:02d}-{self.variant.slug}"
@@ -178,7 +167,7 @@ def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Vari
     Raises:
         Refused: the syntax is wrong, a field is given twice, or two variants would share a folder.
     """
-    parsed_arms = [_parse_arm(text) for text in arms] or [Variant(varied=())]
+    parsed_arms = [_parse_arm(text) for text in arms] or [Variant()]
     used_fields = {location_of(setting) for arm in parsed_arms for setting in arm.settings}
 
     settings_per_field = []
@@ -187,7 +176,9 @@ def parse_variants(varied: Sequence[str], arms: Sequence[str] = ()) -> list[Vari
         used_fields.add(location_of(text))
 
     combinations = list(itertools.product(*settings_per_field))
-    variants = [replace(arm, varied=settings) for arm in parsed_arms for settings in combinations]
+    variants = [
+        replace(arm, varied_settings=settings) for arm in parsed_arms for settings in combinations
+    ]
     _refuse_shared_folders(variants)
     return variants
 
@@ -205,6 +196,7 @@ def _parse_varied_field(text: str, used_fields: set[Location]) -> list[str]:
 
 
 def _parse_arm(text: str) -> Variant:
+    """Turn `NAME: FIELD=VALUE ...` into a variant that has no varied field yet."""
     tried = f"use --arm '{text}'"
     example = "--arm 'no key: remedies.0.key=unchanged'"
 
@@ -221,7 +213,7 @@ def _parse_arm(text: str) -> Variant:
         if not re.match("[^=]+=", setting):
             cause = f"{setting!r} is not FIELD=VALUE; a value that contains a space needs quotes"
             raise Refused(tried, cause, example)
-    return Variant(varied=(), arm=name.strip(), changes=tuple(settings))
+    return Variant(arm=name.strip(), arm_settings=tuple(settings))
 
 
 def _refuse_shared_folders(variants: Sequence[Variant]) -> None:
@@ -247,7 +239,7 @@ def _rejoin_bracketed_parts(parts: Iterable[str], separator: str) -> list[str]:
 
 
 def _is_unclosed_collection(text: str) -> bool:
-    """Return whether a value, with or without its `FIELD=`, begins with a bracket that is open."""
+    """Return True for `[a` and `faults=[{at_s: 5}`, but False for `[a]` and `name=a[`."""
     begins_with_bracket = re.match(r"\s*([^=]+=)?[\[{]", text) is not None
     opened = text.count("[") + text.count("{")
     closed = text.count("]") + text.count("}")

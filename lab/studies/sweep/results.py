@@ -4,6 +4,8 @@
 *attempt*, also one that was repeated because it failed or its verdict was unknown.
 """
 
+from collections.abc import Callable, Iterable
+
 from lab.core import screen
 from lab.core.files import write_atomically
 from lab.live.console import LabConsole
@@ -14,6 +16,7 @@ from lab.report.sweep.page import render_page
 from lab.report.sweep.tables import SIMULATED_NOTICE, render_csv, render_markdown
 from lab.report.sweep.terminal import screen_lines
 from lab.studies.study import Study
+from lab.studies.sweep.plan import PlannedRun
 
 TABLE_FILE = "table.md"
 CSV_FILE = "runs.csv"
@@ -22,6 +25,18 @@ JUNIT_FILE = "junit.xml"
 
 LINES_BESIDE_RESULT = 8
 """The paths, the next step and notes on failed runs need this much of the screen."""
+
+
+def attempts_by_variant(
+    study: Study, runs: Iterable[PlannedRun], read: Callable[[PlannedRun], list[Attempt]]
+) -> AttemptsByVariant:
+    """Read the attempts of all runs, and group them in the order in which the tables show them."""
+    attempts: dict[tuple[str, ...], list[Attempt]] = {
+        variant.values: [] for variant in study.experiments
+    }
+    for run in runs:
+        attempts[run.variant.values] += read(run)
+    return attempts
 
 
 def write_results(study: Study, attempts: AttemptsByVariant) -> None:
@@ -69,7 +84,6 @@ def describe_early_stop(finished_rounds: int, rounds: int) -> str:
 
 
 def _render_junit(study: Study, attempts: AttemptsByVariant) -> bytes:
-    """Return JUnit XML with one test case for each attempt."""
     cases = []
     for values, variant_attempts in attempts.items():
         latest_by_round = {attempt.round: attempt for attempt in variant_attempts}

@@ -5,11 +5,9 @@ fixed multiple of it. To be comparable with the first variant, a *follower* take
 a run of the first variant instead, or even the caps themselves. `shared_caps.py` says why.
 """
 
-from pathlib import Path
-
 from lab.live.console import LabConsole
 from lab.studies.attempts import has_conclusive_run
-from lab.studies.shared_caps import must_keep_caps, shares_sizing
+from lab.studies.shared_caps import Sharing, SizingSource, sharing_between
 from lab.studies.study import Study
 from lab.studies.sweep.plan import PlannedRun, Variant
 
@@ -20,55 +18,60 @@ class SweepSizing:
     def __init__(self, study: Study) -> None:
         self._study = study
         self._first, *others = study.experiments
-        self._followers: list[Variant] = []
-        self._followers_with_same_caps: list[Variant] = []
+        backlogs = {(each.workload.backlog_s, each.outage_s) for each in study.experiments.values()}
+        self._varies_backlog = len(backlogs) > 1
 
-        # If the outages leave different amounts of logs, all runs need equal caps.
-        experiments = study.experiments
-        backlogs = {(each.workload.backlog_s, each.outage_s) for each in experiments.values()}
-        varies_backlog = len(backlogs) > 1
+        self._sharing_by_follower: dict[Variant, Sharing] = {}
+        for variant in others:
+            sharing = self._sharing_with_first(variant)
+            if sharing is not Sharing.NOTHING:
+                self._sharing_by_follower[variant] = sharing
 
-        for other in others:
-            if shares_sizing(experiments[self._first], experiments[other]):
-                self._followers.append(other)
-                if varies_backlog or must_keep_caps(experiments[self._first], experiments[other]):
-                    self._followers_with_same_caps.append(other)
+    def source_for(self, run: PlannedRun) -> SizingSource | None:
+        """Return where the run takes its sizing from, or None if it sizes its own nodes.
 
-    def reference_runs(self, run: PlannedRun) -> list[Path] | None:
-        """Return the runs to take the sizing from, best first, or None if the run sizes itself.
-
-        The first variant runs first in an odd round, and last in an even round. So it sizes the
-        nodes in each odd round, and the other runs of that round and of the next one follow it.
+        A run prefers the caps of its own round to those of earlier ones. For example, let B keep
+        the caps of the first variant A, and the order be A1 B1 B2 A2. A1 sizes the nodes, B1 and B2
+        follow A1, and A2 follows B2. A3 starts a new round, and sizes the nodes again.
         """
-        first = self._first
-        if not self._followers or run.variant not in (first, *self._followers):
-            return None
+        followers = self._sharing_by_follower
+        cap_keepers = [variant for variant in followers if followers[variant] is Sharing.CAPS]
+        this_round = [
+            self._study.folder_of(variant, run.round) for variant in (self._first, *cap_keepers)
+        ]
+        earlier_rounds = [
+            self._study.folder_of(self._first, number) for number in reversed(range(1, run.round))
+        ]
+        candidates = this_round + earlier_rounds
 
-        same_caps = [first, *self._followers_with_same_caps]
-        this_round = [self._study.folder_of(variant, run.round) for variant in same_caps]
-        if run.variant == first and not any(map(has_conclusive_run, this_round)):
-            return None
+        if run.variant in followers:
+            return SizingSource(candidates, keep_caps=run.variant in cap_keepers)
 
-        earlier_rounds = reversed(range(1, run.round))
-        return this_round + [self._study.folder_of(first, number) for number in earlier_rounds]
-
-    def keeps_caps(self, variant: Variant) -> bool:
-        """Return whether the variant copies the caps themselves, and not only their multiple."""
-        if variant == self._first:
-            return bool(self._followers_with_same_caps)
-        return variant in self._followers_with_same_caps
+        if run.variant == self._first and followers and any(map(has_conclusive_run, this_round)):
+            return SizingSource(candidates, keep_caps=bool(cap_keepers))
+        return None
 
     def warn_of_larger_variant(self, console: LabConsole) -> None:
         """Warn if a variant has more Consul agents than the one for which the caps are sized."""
-        if not self._study.plan.is_on_kind or not self._followers:
+        if not self._study.plan.is_on_kind or not self._sharing_by_follower:
             return
 
+        # More agents change the load at rest, so such a variant keeps the caps if it has any.
         largest = max(self._study.experiments, key=self._count_agents)
         if largest != self._first:
             console.text(
                 f"warning: {largest.title} has more pods or agents than {self._first.title}, "
                 "whose caps it keeps; if it cannot start, put it first"
             )
+
+    def _sharing_with_first(self, variant: Variant) -> Sharing:
+        experiments = self._study.experiments
+        sharing = sharing_between(experiments[self._first], experiments[variant])
+
+        # If the outages leave different amounts of logs, all runs need equal caps.
+        if sharing is Sharing.MULTIPLE and self._varies_backlog:
+            return Sharing.CAPS
+        return sharing
 
     def _count_agents(self, variant: Variant) -> int:
         workload = self._study.experiments[variant].workload

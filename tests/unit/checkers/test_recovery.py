@@ -233,12 +233,14 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
 ):
     ran = []
 
-    def run(_runner, planned, experiment, *_, keep_caps):
+    def run(_runner, planned, experiment, *_):
         ran.append(action := experiment.runbook[0].action)
         story = acted(
             histories.cascade() if action == "do-nothing" else brief_collapse(), action, 130, 140
         )
-        return judge_and_report(histories.store(story.history(), tmp_path / planned.folder)).verdict
+        return judge_and_report(
+            histories.store(story.history(), tmp_path / planned.folder_name)
+        ).verdict
 
     for name, fake in (
         ("run", run),
@@ -259,11 +261,13 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
 @pytest.mark.slow
 @pytest.mark.parametrize(("collapses", "is_decided"), [(2, False), (3, True)])
 def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collapses, is_decided):
-    def run(_runner, planned, experiment, *_, keep_caps):
+    def run(_runner, planned, experiment, *_):
         action = experiment.runbook[0].action
         story = histories.cascade() if action == "do-nothing" else next(with_action)
         return judge_and_report(
-            histories.store(acted(story, action, 130, 140).history(), tmp_path / planned.folder)
+            histories.store(
+                acted(story, action, 130, 140).history(), tmp_path / planned.folder_name
+            )
         ).verdict
 
     with_action = iter([histories.contained(), *(brief_collapse() for _ in range(collapses))])

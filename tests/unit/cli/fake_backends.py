@@ -61,20 +61,24 @@ class FakeBackends:
             "lab.backends.simulator.ensure_compiled": lambda _: None,
             "lab.backends.provenance.git_state": dict,
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
+            "lab.studies.edge.in_simulator.simulate_for_sweep": self._simulate,
             "lab.clusters.kind.engine.find_running_engine": lambda: True,
             "lab.images.containers.image_ids": lambda: self.images,
         }
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _run_on_kind(self, experiment: Experiment, *arguments, first, arms) -> None:
-        if first and first.caps:
+    def _run_on_kind(self, experiment: Experiment, *arguments, sizing_to_follow, arms) -> None:
+        if sizing_to_follow and sizing_to_follow.caps:
             self._run(
-                experiment, *arguments, sizing=round(10 * first.caps.app_cap_cores, 3), fixed=True
+                experiment,
+                *arguments,
+                sizing=round(10 * sizing_to_follow.caps.app_cap_cores, 3),
+                fixed=True,
             )
             return
         self.sized.append(experiment)
-        self.followed.append(first and first.sizing.app_cap_cores)
+        self.followed.append(sizing_to_follow and sizing_to_follow.sizing.app_cap_cores)
         self._run(experiment, *arguments, sizing=len(self.sized))
 
     @contextlib.contextmanager

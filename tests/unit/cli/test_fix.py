@@ -21,7 +21,8 @@ from lab.platform.weights import cpu_weights
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
 from lab.sizing.corrections import Corrections
-from lab.studies.fix import FixTest, arms_with_fixes, extend_to_outlast
+from lab.studies.control import extend_to_outlast, find_control
+from lab.studies.fix import FixTest, arms_with_fixes
 from tests.support import histories
 from tests.support.command_line import SET_SHORT
 from tests.unit.cli.fake_backends import HELD, LOST, unknown
@@ -50,8 +51,8 @@ def runs(monkeypatch):
     """Replace runs on kind. The platform collapses unless it is expected to hold."""
     made = []
 
-    def run(experiment, _world, out, *_, first=None, has_next_run=False):
-        caps_of = first and first.folder
+    def run(experiment, _world, out, *_, sizing_to_follow=None, has_next_run=False):
+        caps_of = sizing_to_follow and sizing_to_follow.folder
         assert has_next_run == (caps_of is None and "--fix" in sys.argv), (
             "only a comparison made for a fix has a next run"
         )
@@ -66,7 +67,7 @@ def runs(monkeypatch):
     monkeypatch.setattr("lab.images.state.missing_image_share", lambda: 0.0)
     monkeypatch.setattr("lab.backends.dispatch.run_experiment", run)
     monkeypatch.setattr(
-        "lab.studies.fix.record_to_follow",
+        "lab.studies.single_run.inherit_sizing",
         lambda folders, *_, **__: SimpleNamespace(folder=folders[0]),
     )
     monkeypatch.setattr(
@@ -163,7 +164,7 @@ def test_a_fix_that_stops_early_must_outlast_the_run_without_it(
     lab, runs, monkeypatch, settings, recovery_s_min
 ):
     monkeypatch.setattr(
-        "lab.studies.fix.History.read", lambda _: histories.cascade().history()
+        "lab.studies.control.History.read", lambda _: histories.cascade().history()
     )  # Its recovery phase lasts 120 s.
     answer = lab("run", "cascade", "--fix", "broker-quota", "--stop-early", *settings)
     unfixed, fixed = (
@@ -210,11 +211,11 @@ def test_only_a_recent_conclusive_run_of_the_same_files_on_kind_is_compared(tmp_
     store_run(Path("runs/remote"), test.unfixed, LOST, host={"server": "https://127.0.0.1:1"})
     store_run(Path("runs/shorter"), test.unfixed.model_copy(update={"recovery_s": 100.0}), LOST)
     store_run(Path("runs/other"), load_experiment("cascade"), LOST)
-    assert test.find_control(None) is None
+    assert find_control(test.unfixed, None) is None
     store_run(Path("runs/good"), test.unfixed, LOST)
-    assert test.find_control(None) == Path("runs/good")
+    assert find_control(test.unfixed, None) == Path("runs/good")
     Path("mine.conf").write_text("[SERVICE]\n    flush 5\n")
-    assert test.find_control(None) is None
+    assert find_control(test.unfixed, None) is None
 
 
 @pytest.mark.parametrize(
@@ -255,7 +256,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
         LOST,
     )
     assert (
-        test.find_control(None) is None
+        find_control(test.unfixed, None) is None
     )  # Without a record of corrections, the user chose these values.
     settings = {
         "caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5},
@@ -276,7 +277,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
             )
             + "\n"
         )
-    assert test.find_control(None) == Path("runs/adapted")
+    assert find_control(test.unfixed, None) == Path("runs/adapted")
 
 
 @pytest.mark.parametrize(

@@ -360,7 +360,7 @@ def test_images_that_the_released_version_pushed_are_pulled_by_their_digest(api,
 def test_a_run_starts_its_load_pods_and_deletes_only_a_workload_that_it_has_started(
     api, console, monkeypatch
 ):
-    monkeypatch.setattr(existing_world.measure, "await_idle", lambda *_: None)
+    monkeypatch.setattr(existing_world.measure, "await_use_stops_falling", lambda *_: None)
     monkeypatch.setattr(
         remote.reset,
         "reset_platform",

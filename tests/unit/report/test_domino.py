@@ -12,7 +12,7 @@ from lab.report.run.pod_moves import describe_losses
 from lab.report.run.sentence import summarize_run
 from lab.studies.edge.answer import describe_result
 from lab.studies.edge.estimate import SearchAxis
-from lab.studies.edge.result import SearchResult, Trial
+from lab.studies.edge.result import SearchResult, SearchRun
 from tests.support import histories
 from tests.support.histories import APP_NODES, OUTAGE, STEADY
 
@@ -188,7 +188,7 @@ def test_an_edge_search_over_falling_caps_counts_only_the_other_nodes():
                 "",
                 "shape.cap_multiple",
                 SearchAxis(3, 1.25),
-                [Trial(value, story().verdict()) for value, story in runs],
+                [SearchRun(value, story().verdict()) for value, story in runs],
                 {},
             )
         )

@@ -24,9 +24,9 @@ def test_the_caps_are_gone_only_while_locust_writes_and_the_count_is_that_of_the
     world.cluster.agent.tallies |= {"a": tally_file(4300), "b": tally_file(3200)}
     writer.take_step("count-lines-after")
     assert [(name, arguments) for name, arguments, _ in world.method_calls] == [
-        ("sizing.lift", ()),
+        ("sizing.guard.lift", ()),
         ("load.start_backlog", (8400, 40)),
         ("load.stop_backlog", ()),
-        ("sizing.restore", ()),
+        ("sizing.guard.restore", ()),
     ]
     recorder.record.assert_called_with("backlog", state="end", written=7000)

@@ -11,11 +11,11 @@ from lab.experiments.load import EXPERIMENTS, load_experiment
 from lab.experiments.time_lapse import FLOOD_S
 from lab.runner.folder import write_experiment
 from lab.sizing import corrections
+from lab.sizing.budget import DoesNotFit
 from lab.sizing.calibration import CACHE_FILE
-from lab.sizing.caps import DoesNotFit
 from lab.sizing.corrections import Corrections
 from lab.sizing.loop import FIT_WAIT_S
-from lab.studies.shared_caps import record_to_follow
+from lab.studies.shared_caps import inherit_sizing
 from tests.support import histories
 
 CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
@@ -51,7 +51,7 @@ def follow(first, folder, *, keep_caps, work_ms=1.5):
     )
     story.add(50, "phase", phase="steady", state="end", settings=first.settings)
     write_experiment(histories.store(story.stop(120).history(), folder), first.experiment)
-    return record_to_follow([folder], load_experiment("cascade"), keep_caps=keep_caps)
+    return inherit_sizing([folder], load_experiment("cascade"), keep_caps=keep_caps)
 
 
 def test_the_experiments_on_cascades_platform_have_it_in_their_files():
@@ -318,7 +318,11 @@ def test_the_run_records_the_values_that_it_had(start):
     world = start(Machine(speed=5, work_speed=15, cores=ROOMY))
     stored = world.settings["corrections"]
     assert stored == {path: corrections.read_field(world.experiment, path) for path in stored}
-    assert set(stored) == {corrections.CONSUL_MULTIPLE, corrections.BACKLOG, corrections.OUTAGE}
+    assert set(stored) == {
+        corrections.CONSUL_MULTIPLE_FIELD,
+        corrections.BACKLOG_FIELD,
+        corrections.OUTAGE_FIELD,
+    }
 
 
 @pytest.mark.parametrize(
@@ -346,7 +350,7 @@ def test_a_limit_at_kafkas_return_moves_with_a_longer_pause():
         "cascade", ["limits=[{name: ready, series: nodes_not_ready, max: 0, from_s: 60}]"]
     )
     assert (
-        Corrections({corrections.BACKLOG: 1800, corrections.OUTAGE: 103})
+        Corrections({corrections.BACKLOG_FIELD: 1800, corrections.OUTAGE_FIELD: 103})
         .apply(experiment)
         .limits[0]
         .from_s
@@ -415,7 +419,11 @@ def test_an_experiment_that_may_not_be_adapted_needs_no_calibration(start):
 def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
     (copy := tmp_path / "mine.yaml").write_text(EXPERIMENTS[name].read_text())
     known = Corrections(
-        {corrections.PODS: 15, corrections.BACKLOG: 300, corrections.CONSUL_MULTIPLE: 2}
+        {
+            corrections.PODS_FIELD: 15,
+            corrections.BACKLOG_FIELD: 300,
+            corrections.CONSUL_MULTIPLE_FIELD: 2,
+        }
     )
     assert known.apply(load_experiment(str(copy))) == known.apply(load_experiment(name))
 

@@ -6,7 +6,8 @@ import re
 import pytest
 
 from lab.experiments.load import load_experiment
-from lab.sizing.caps import CpuBudget, CpuCaps, DoesNotFit, cores_for_caps, plan_caps
+from lab.sizing.budget import CpuBudget, DoesNotFit, cores_for_caps
+from lab.sizing.caps import CpuCaps, plan_caps
 from lab.sizing.measure import CpuUse
 
 BUDGET = CpuBudget(cores=1.6, app_nodes=5)

@@ -12,8 +12,9 @@ from lab.experiments.load import load_experiment
 from lab.history.sizing import SizingRecord
 from lab.sizing import measure
 from lab.sizing.caps import SizingMissed
-from lab.sizing.loop import ADJUST_TIMEOUT_S, SIZING_S_MAX
-from lab.studies.shared_caps import record_to_follow
+from lab.sizing.loop import ADJUST_TIMEOUT_S
+from lab.sizing.node_sizing import SIZING_S_MAX
+from lab.studies.shared_caps import inherit_sizing
 from tests.support.fake_engine import FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress
 
@@ -32,7 +33,7 @@ def start(start, monkeypatch):
 
 
 def released_record():
-    return record_to_follow([RELEASED_RUN], load_experiment("cascade"), keep_caps=True)
+    return inherit_sizing([RELEASED_RUN], load_experiment("cascade"), keep_caps=True)
 
 
 def test_a_steady_machine_gets_exact_caps_at_once(start):
@@ -162,19 +163,19 @@ def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_s
 def test_the_caps_are_lifted_for_the_backlog_and_come_back_exactly(start):
     world = start(machine := Machine())
     before = dict(machine.limits)
-    world.sizing.lift()
+    world.sizing.guard.lift()
     assert (machine.limits[APP][0], machine.limits[CORE]) == (0, before[CORE])
-    world.sizing.restore()
+    world.sizing.guard.restore()
     assert machine.limits == before
 
 
 def test_the_planned_caps_are_those_of_the_nodes_except_while_they_are_lifted(start):
     machine = Machine()
     sizing = start(machine).sizing
-    sizing.lift()
-    assert sizing.planned_caps() == {}
-    sizing.restore()
-    planned = sizing.planned_caps()
+    sizing.guard.lift()
+    assert sizing.guard.planned_caps() == {}
+    sizing.guard.restore()
+    planned = sizing.guard.planned_caps()
     assert {APP, CORE} <= planned.keys()
     assert planned == pytest.approx({node: machine.limits[node][0] for node in planned}, rel=0.01)
 
@@ -233,10 +234,10 @@ def test_given_caps_stay_and_their_multiple_is_measured(start):
 )
 def test_a_limit_that_is_lost_in_the_steady_phase_stops_the_run(start, change, said):
     world = start(machine := Machine(), name=TIGHT)
-    world.sizing.verify()
+    world.sizing.guard.verify()
     change(machine)
     with pytest.raises(Aborted, match=said):
-        world.sizing.verify()
+        world.sizing.guard.verify()
 
 
 def test_the_eviction_flags_are_stored_with_the_run(start):
@@ -251,5 +252,5 @@ def test_the_eviction_flags_are_stored_with_the_run(start):
 def test_await_idle_waits_until_the_use_no_longer_falls(monkeypatch):
     uses = iter([1.0, 0.5, 0.3, 0.29, 0.29])
     monkeypatch.setattr(measure, "measure_window", lambda *_: measure.CpuUse(next(uses)))
-    measure.await_idle(clusters(FakeDocker(), clock=FakeClock())[0], FakeProgress())
+    measure.await_use_stops_falling(clusters(FakeDocker(), clock=FakeClock())[0], FakeProgress())
     assert list(uses) == [0.29]

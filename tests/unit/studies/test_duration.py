@@ -7,7 +7,12 @@ from lab.images import parts
 from lab.images.table import IMAGES, image_of_part
 from lab.sizing.calibration import Calibration, save_calibration
 from lab.sizing.measure import CpuUse
-from lab.studies.duration import announce_run, describe_minutes, estimate_images_min, estimate_run_s
+from lab.studies.duration import (
+    describe_minutes,
+    describe_run_duration,
+    estimate_image_minutes,
+    estimate_run_s,
+)
 
 LONG_FLOOD = ("workload.backlog_s=4000", "outage_s=220", "recovery_s=1080")
 
@@ -43,19 +48,19 @@ def test_missing_images_count_once_and_only_on_kind():
 def test_an_image_that_only_this_run_needs_counts_with_its_program():
     stamp_default_images()
     runs = [cascade("consul.version=1.22.3")]
-    assert estimate_images_min(runs) == 8
+    assert estimate_image_minutes(runs) == 8
 
     stamp("go-consul-1.22.3")
-    assert estimate_images_min(runs) == 1
+    assert estimate_image_minutes(runs) == 1
 
     stamp(image_of_part("consul-1.22.3").stamp)
-    assert estimate_images_min(runs) == 0
+    assert estimate_image_minutes(runs) == 0
 
 
 @pytest.mark.parametrize(("made", "minutes"), [({}, 13), ({"pulled": "somewhere"}, 1)])
 def test_a_shipper_is_compiled_only_where_it_is_not_pulled(made, minutes):
     stamp_default_images(**made)
-    assert estimate_images_min([cascade("workload.shipper=otel-collector")]) == minutes
+    assert estimate_image_minutes([cascade("workload.shipper=otel-collector")]) == minutes
 
 
 def test_a_backlog_that_the_user_set_delays_the_early_stop():
@@ -75,8 +80,8 @@ def test_the_backlog_is_shipped_sooner_where_a_line_is_cheap():
 def test_no_backlog_makes_a_run_longer_than_its_timeline():
     huge = ("workload.backlog_s=4000", "outage_s=220")
     assert estimate_run_s(cascade(*huge)) == estimate_run_s(load_experiment("cascade", huge))
-    assert "longer" not in announce_run(cascade(*huge), on_kind=False)
+    assert "longer" not in describe_run_duration(cascade(*huge), on_kind=False)
 
 
 def test_a_run_that_may_stop_early_also_names_its_full_length():
-    assert announce_run(cascade(), on_kind=False).endswith("it takes 5 minutes longer.")
+    assert describe_run_duration(cascade(), on_kind=False).endswith("it takes 5 minutes longer.")

@@ -5,7 +5,12 @@ import math
 import numpy as np
 import pytest
 
-from lab.studies.edge.estimate import RUNS_MAX, SearchAxis, ThresholdEstimate, estimate_threshold
+from lab.studies.edge.estimate import (
+    ESTIMATE_RUNS_MAX,
+    SearchAxis,
+    ThresholdEstimate,
+    estimate_threshold,
+)
 
 OUTAGE = SearchAxis(30, 300)
 
@@ -18,7 +23,7 @@ def search(
     outcomes: list[tuple[float, bool]] = []
     while (
         not (estimated := estimate_threshold(axis, outcomes, hint)).converged
-        and len(outcomes) < RUNS_MAX
+        and len(outcomes) < ESTIMATE_RUNS_MAX
     ):
         beyond = axis.step_of_value(estimated.next) * math.log(
             1.09
@@ -37,15 +42,15 @@ def test_runs_on_both_sides_enclose_the_edge() -> None:
         OUTAGE, [(95, False), (170, True), (125, False), (150, True), (135, False)]
     )
     assert estimated.found == "edge"
-    assert 125 < estimated.middle < 160
-    assert estimated.likely[0] < estimated.middle < estimated.likely[1]
+    assert 125 < estimated.median < 160
+    assert estimated.likely[0] < estimated.median < estimated.likely[1]
 
 
 def test_one_outlier_hardly_moves_the_estimate() -> None:
     outcomes = [(95, False), (170, True), (125, False), (150, True), (135, False)]
     with_outlier = estimate_threshold(OUTAGE, [*outcomes, (60, True)])
-    assert with_outlier.middle == pytest.approx(
-        estimate_threshold(OUTAGE, outcomes).middle, rel=0.1
+    assert with_outlier.median == pytest.approx(
+        estimate_threshold(OUTAGE, outcomes).median, rel=0.1
     )
 
 
@@ -69,7 +74,7 @@ def test_a_simulated_search_is_near_the_edge_after_some_seven_runs(axis: SearchA
     edges = np.random.default_rng(1).uniform(50, 250, 60)
     estimated = [search(axis, edge, seed) for seed, edge in enumerate(edges)]
     errors = [
-        abs(result.middle / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)
+        abs(result.median / edge - 1) for (result, _), edge in zip(estimated, edges, strict=True)
     ]
     assert np.median(errors) < 0.09
     assert np.quantile(errors, 0.9) < 0.25

@@ -9,11 +9,10 @@ from lab.core.errors import Refused
 from lab.core.formatting import NBSP
 from lab.experiments.load import load_experiment, read_source
 from lab.studies.edge.answer import describe_result
+from lab.studies.edge.arguments import parse_search, shipper_settings
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.exports import as_json, check_result
-from lab.studies.edge.result import SearchResult, Trial
-from lab.studies.edge.shipper import shipper_settings
-from lab.studies.edge.spec import SearchSpec
+from lab.studies.edge.result import SearchResult, SearchRun
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.sweep.plan import StudyPlan
 from tests.support import histories
@@ -35,7 +34,11 @@ def search(
     axis: SearchAxis = SearchAxis(5, 300),  # noqa: B008
 ) -> SearchResult:
     return SearchResult(
-        "", "outage_s", axis, [Trial(value, VERDICTS[lost, down]) for value, lost, down in runs], {}
+        "",
+        "outage_s",
+        axis,
+        [SearchRun(value, VERDICTS[lost, down]) for value, lost, down in runs],
+        {},
     )
 
 
@@ -125,7 +128,7 @@ def test_no_value_passes_at_or_beyond_a_loss(
         assert figure is None or axis.step_of_value(figure) < axis.step_of_value(value)
 
 
-def shipper_trial(value: float, lost_nodes: bool, lost: int, evicted: int = 0) -> Trial:
+def shipper_trial(value: float, lost_nodes: bool, lost: int, evicted: int = 0) -> SearchRun:
     unmeasured = dict.fromkeys(
         ("memory_bytes_max", "disk_bytes_max", "cpu_us_per_line", "cpu_burst_cores", "catch_up_s")
     )
@@ -140,7 +143,7 @@ def shipper_trial(value: float, lost_nodes: bool, lost: int, evicted: int = 0) -
     result = ShipperResult(
         shipper="own", restarts=0, oom_kills=0, missing_periods=[], **lines, **unmeasured
     )
-    return Trial(value, VERDICTS[lost_nodes, False].model_copy(update={"shippers": [result]}))
+    return SearchRun(value, VERDICTS[lost_nodes, False].model_copy(update={"shippers": [result]}))
 
 
 def test_the_answer_for_a_shipper_has_minutes_lost_lines_and_its_scope() -> None:
@@ -171,7 +174,7 @@ def test_the_answer_for_a_shipper_has_minutes_lost_lines_and_its_scope() -> None
 )
 def test_the_pause_grows_with_the_searched_backlog(changes, pauses_s) -> None:
     plan = StudyPlan("cascade", changes, ("workload.backlog_s=4m..60m",), 0, "kind", ())
-    spec = SearchSpec.parse(plan, ExperimentLoader(read_source("cascade"), changes), None)
+    spec = parse_search(plan, ExperimentLoader(read_source("cascade"), changes), None)
     lapses = [spec.experiments_at(backlog_s)[0].time_lapse for backlog_s in (240, 3600)]
     assert [(lapse.backlog_s, lapse.pause_s) for lapse in lapses] == list(
         zip((240, 3600), pauses_s, strict=True)

@@ -1,7 +1,8 @@
 """A stored study continues after a restructuring of the load tests, but not after other edits."""
 
 from lab.experiments.load import load_experiment
-from lab.studies.inputs import changed_inputs, input_digests
+from lab.studies.input_changes import changed_inputs
+from lab.studies.inputs import input_digests
 
 STORED = {
     "loadtests/backlog.py": "95e4f628e8ac1667",

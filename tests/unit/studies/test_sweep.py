@@ -74,7 +74,7 @@ def test_each_round_has_every_variant_once_in_its_own_order() -> None:
     assert all(sorted(slugs) == sorted(rounds[0]) for slugs in rounds)
     assert len({tuple(slugs) for slugs in rounds}) > 5
     assert rounds[1::2] == [slugs[::-1] for slugs in rounds[::2]]
-    assert len({run.folder for run in runs}) == 80
+    assert len({run.folder_name for run in runs}) == 80
 
 
 def test_two_variants_take_turns_to_go_first() -> None:
