@@ -38,7 +38,7 @@ class Buttons:
     def attach_run(self, run_folder: Path, address: str) -> None:
         """Accept commands for this run. If it is held, store the address for `lab act --open`."""
         self._run_folder = run_folder
-        if self._is_run_held():
+        if self._is_attached_run_held():
             address_file = self._state_folder / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE
             write_atomically(address_file, f"{address}#secret={self._secret}", mode=0o600)
 
@@ -48,18 +48,20 @@ class Buttons:
         if not secrets.compare_digest(authorization.encode(errors="replace"), expected):
             return text_reply(HTTPStatus.FORBIDDEN, _FORBIDDEN)
 
-        command = _parse_command(body)
-        if command is None or path != "/act":
+        command = _parse_command(body) if path == "/act" else None
+        if command is None:
             return text_reply(HTTPStatus.BAD_REQUEST, _USAGE)
-        if not self._is_run_held():
+        # Only a held run gives its secret out, so if it is not held now, it has ended.
+        if not self._is_attached_run_held():
             return text_reply(HTTPStatus.CONFLICT, "The run has ended.")
 
         try:
-            return text_reply(HTTPStatus.OK, send_command(command, self._state_folder, self._clock))
+            message = send_command(command, self._state_folder, self._clock)
         except LabError as error:
             return text_reply(HTTPStatus.CONFLICT, str(error))
+        return text_reply(HTTPStatus.OK, message)
 
-    def _is_run_held(self) -> bool:
+    def _is_attached_run_held(self) -> bool:
         try:
             return find_held_run(self._state_folder) == self._run_folder
         except Refused:  # No run is held.
@@ -67,11 +69,11 @@ class Buttons:
 
 
 def _parse_command(body: bytes) -> OperatorCommand | None:
-    """Return the command in a request, or None. Each verb needs the key `action`:
+    """Return the command in a request, or None. All requests have the same two keys:
 
     {"verb": "start", "action": "scale-app"}      starts the action
     {"verb": "release", "action": "scale-app"}    undoes it
-    {"verb": "end", "action": ""}                 ends the run
+    {"verb": "end", "action": ""}                 ends the run, and ignores the action
     """
     try:
         fields = json.loads(body)

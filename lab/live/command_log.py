@@ -24,6 +24,7 @@ FILES_KEPT_PER_COMMAND = 50
 """This many files cover several weeks of nightly runs."""
 FILE_BYTES_MAX = 500_000
 """A file is rotated to FILE.1 at this size, which is a hundred times the log of a run."""
+_EXIT_CODE_LABEL = "exit code"
 
 log = logging.getLogger("lab.command")
 """This logger receives everything that is printed on the terminal."""
@@ -67,18 +68,13 @@ def open_log(arguments: Sequence[str]) -> Path | None:
     now = datetime.now(UTC)
     path = log_folder() / f"{command}-{now:%Y%m%dT%H%M%SZ}-{os.getpid()}.log"
 
-    if command == "shipper":  # Its arguments configure a user's deployment, and can hold secrets.
-        arguments = mask_secrets(arguments)
-    command_line = shlex.join(["lab", *arguments])
-    context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
-
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         _delete_old_logs(command)
     except OSError:
         return None
 
-    handler = _LazyFileHandler(path, preamble=f"{command_line}\n{context}\n")
+    handler = _LazyFileHandler(path, _format_preamble(command, arguments, now))
     handler.setFormatter(logging.Formatter("%(asctime)s %(message)s", "%H:%M:%S"))
     log.handlers = [handler]
     log.setLevel(logging.INFO)
@@ -94,6 +90,14 @@ def _command_name(arguments: Sequence[str]) -> str:
     return "lab"
 
 
+def _format_preamble(command: str, arguments: Sequence[str], now: datetime) -> str:
+    # The arguments of `lab shipper` configure a user's deployment, and can hold secrets.
+    safe_arguments = mask_secrets(arguments) if command == "shipper" else arguments
+    command_line = shlex.join(["lab", *safe_arguments])
+    context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
+    return f"{command_line}\n{context}\n"
+
+
 def _delete_old_logs(command: str) -> None:
     """Make room for one more log of the command. The time in their names sorts the logs by age."""
     oldest_first = sorted(log_folder().glob(f"{command}-[0-9]*.log"))
@@ -103,16 +107,19 @@ def _delete_old_logs(command: str) -> None:
         path.with_name(f"{path.name}.1").unlink(missing_ok=True)
 
 
-def close_log(code: int) -> None:
+def close_log(exit_code: int) -> None:
     """Log the exit code and close the file. A silent command that succeeded leaves no file."""
-    for handler in list(log.handlers):
-        has_file = isinstance(handler, _LazyFileHandler) and handler.stream is not None
-        if code or has_file:
-            log.info("exit code %s", code)
+    if not log.handlers:
+        return
+    handler = log.handlers[0]  # `open_log` installs only one.
 
-        log.removeHandler(handler)
-        with suppress(OSError):  # The disk may be full.
-            handler.close()
+    has_file = isinstance(handler, _LazyFileHandler) and handler.stream is not None
+    if has_file or exit_code != 0:  # For a silent failure, this message creates the file.
+        log.info("%s %s", _EXIT_CODE_LABEL, exit_code)
+
+    log.removeHandler(handler)
+    with suppress(OSError):  # The disk may be full.
+        handler.close()
 
 
 def last_failed_command_log() -> Path | None:
@@ -120,7 +127,7 @@ def last_failed_command_log() -> Path | None:
     paths = log_folder().glob("*.log")
     for path in sorted(paths, key=lambda path: path.stat().st_mtime, reverse=True):
         text = path.read_text(encoding="utf-8").rstrip()
-        exit_code = re.search(r"exit code (\d+)$", text)
+        exit_code = re.search(rf"{_EXIT_CODE_LABEL} (\d+)$", text)
         if exit_code and exit_code[1] != "0":
             return path
     return None

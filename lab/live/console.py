@@ -1,10 +1,8 @@
 """Prints a command's text, errors and progress, and copies them to the command's log.
 
-Progress is shown in *steps*, such as "Starting the nodes", which can be nested. A terminal shows
-every running step with a spinner. Other output gets a line for a long step now and then.
-
-A finished step leaves a line if it failed. A successful step leaves one only if it is the
-outermost step, and was slow or has a detail. `--verbose` and the command's log have all steps.
+Progress is shown in *steps*, such as "Starting the nodes". Steps can be nested, and can run in
+several threads. A terminal shows a spinner for each running step. A pipe or a CI log gets a status
+line every minute instead.
 """
 
 import sys
@@ -20,10 +18,9 @@ from lab.adapters.clock import SystemClock
 from lab.core import screen
 from lab.core.clock import Clock
 from lab.core.errors import LabError
-from lab.core.formatting import long_duration
 from lab.live.command_log import log
 from lab.live.printable import escape_control_characters
-from lab.live.steps import QUICK_STEP_S, ConsoleStep, Spinners
+from lab.live.steps import ConsoleStep, Spinners, StepResult, format_status_line
 
 STATUS_INTERVAL_S = 60.0
 """Without a terminal, a long step or a run prints its state at this interval."""
@@ -34,50 +31,56 @@ VERBOSE: ContextVar[bool] = ContextVar("verbose", default=False)
 class LabConsole:
     """Prints with Rich, and implements `lab.core.progress.Progress`. Any thread may use it.
 
-    Errors go to standard error, and everything else to standard output.
+        line          prints without wrapping
+        styled_line   prints without wrapping, and in colour
+        text          wraps at `columns`, and prints
+        details       writes to the log, and prints only with `--verbose`
+        next_steps    prints commands that the user may want to run next
+        error         prints to standard error
+        step          shows the progress of a block of code, and then its outcome
+
+    All but `error` print to standard output, unless `on_stderr` is set. Despite their names,
+    `details` and `next_steps` have nothing to do with `step` and its `set_detail`.
     """
 
-    columns = screen.COLUMNS  # Text is wrapped at this width.
+    columns = screen.COLUMNS
 
     def __init__(self, clock: Clock, *, on_stderr: bool = False) -> None:
         self._clock = clock
-        self.verbose = VERBOSE.get()  # The user wants all details, and not only one screen.
+        self.verbose = VERBOSE.get()
 
-        # FORCE_COLOR, common in CI, asks for colours and not for redrawn lines.
+        # With FORCE_COLOR, which is common in CI, Rich would redraw lines even in a pipe.
         stream = sys.stderr if on_stderr else sys.stdout
-        interactive = None if stream.isatty() else False  # With None, Rich decides.
-        self.rich = Console(
-            stderr=on_stderr, highlight=False, soft_wrap=True, force_interactive=interactive
-        )
+        self.rich = Console(stderr=on_stderr, highlight=False, soft_wrap=True)
+        if not stream.isatty():
+            self.rich.is_interactive = False
         self._error_console = Console(stderr=True, highlight=False, soft_wrap=True)
 
-        # The steps of all threads are in the order of their start, and the first is the outermost.
-        # The list needs no lock, because a reader that goes through it takes a copy.
-        self._running_steps: list[ConsoleStep] = []
         self._spinners = Spinners()
+        self._steps_lock = threading.Lock()  # guards the next two attributes
+        self._running_steps: list[ConsoleStep] = []  # of all threads, oldest first
+        self._stop_status_lines = threading.Event()
 
     def line(self, *texts: str) -> None:
-        """Print each text as one line, without wrapping it."""
         for text in map(escape_control_characters, texts):
             log.info("%s", text)
             self.rich.print(text, markup=False)
 
     def text(self, *texts: str, hang: int = 2) -> None:
-        """Print each text, wrapped at `columns`. Continuation lines are indented by `hang`."""
+        """Wrap and print each text. Continuation lines are indented by `hang` spaces."""
         for text in map(escape_control_characters, texts):
             self.line(*screen.wrap(text, hang, self.columns))
 
     def details(self, *texts: str) -> None:
-        """Write each text to the command's log. With `--verbose`, also print it."""
         if self.verbose:
             self.text(*texts)
             return
         for text in map(escape_control_characters, texts):
             log.info("%s", text)
 
-    def next_steps(self, *steps: tuple[str, str]) -> None:
-        """End a screen with suggestions. Each is a command and its purpose."""
-        self.line(*screen.next_steps(*steps, columns=self.columns))
+    def next_steps(self, *suggestions: tuple[str, str]) -> None:
+        """Print suggestions, each of which is a command and its purpose."""
+        self.line(*screen.next_steps(*suggestions, columns=self.columns))
 
     def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
         """Print one line. Each piece is a text and its Rich style, such as `("held", "bold")`."""
@@ -103,55 +106,54 @@ class LabConsole:
         `allowed_s` is only displayed, as in "3.0 s of 9 s allowed". The caller must enforce it.
         """
         step = ConsoleStep(self._clock, title, allowed_s, started_s=self._clock.now_s())
-        self._running_steps.append(step)
+        self._begin_step(step)
 
         succeeded = False
         try:
-            if self.rich.is_interactive:
-                with self._spinners.show(step, self.rich):
-                    yield step
-            else:
-                threading.Thread(target=self._print_status_lines, args=(step,), daemon=True).start()
+            with self._spinners.show(step, self.rich):
                 yield step
             succeeded = True
         finally:
             self._finish_step(step, succeeded=succeeded)
 
-    def _print_status_lines(self, step: ConsoleStep) -> None:
-        """Print a line such as "… Starting the lab (1 min): Pulling images, 3 of 5" now and then.
+    def _begin_step(self, step: ConsoleStep) -> None:
+        """Register a step. Without a terminal, the first step starts the status lines."""
+        with self._steps_lock:
+            if not self._running_steps and not self.rich.is_interactive:
+                stop = threading.Event()
+                threading.Thread(target=self._print_status_lines, args=(stop,), daemon=True).start()
+                self._stop_status_lines = stop
+            self._running_steps.append(step)
 
-        Only the outermost step prints. Its line ends with the state of the innermost step. The
-        other steps wait, since each may become the outermost if that belongs to another thread.
-        """
-        while not step.ended.wait(STATUS_INTERVAL_S):
-            running = list(self._running_steps)
-            if not running or running[0] is not step:
-                continue
-
-            heading = f"… {step.title} ({long_duration(step.elapsed_s)})"
-            innermost = running[-1]
-            if innermost is step:
-                self.text(step.with_detail(heading), hang=4)
-            else:
-                heading += f": {innermost.title}"
-                self.text(innermost.with_detail(heading, separator=", "), hang=4)
+    def _print_status_lines(self, stop: threading.Event) -> None:
+        while not stop.wait(STATUS_INTERVAL_S):
+            with self._steps_lock:
+                steps = self._running_steps.copy()
+            if steps:  # The last step may have ended since the wait.
+                self.text(format_status_line(oldest=steps[0], newest=steps[-1]), hang=4)
 
     def _finish_step(self, step: ConsoleStep, *, succeeded: bool) -> None:
-        step.ended.set()
-        is_outermost = self._running_steps[0] is step
-        self._running_steps.remove(step)
+        """Unregister a step, log its outcome, and print the outcome if the user needs it."""
+        with self._steps_lock:
+            is_oldest = step is self._running_steps[0]
+            self._running_steps.remove(step)
+            if not self._running_steps:
+                self._stop_status_lines.set()
 
-        outcome = "done" if succeeded else "FAILED"
-        summary = step.with_detail(f"{step.title} ({step.elapsed_text})")
-        log.info("%s: %s", outcome, summary)
+        result = step.exact_result(succeeded=succeeded)
+        log.info("%s: %s", "done" if succeeded else "FAILED", result.text)
 
-        is_notable = is_outermost and (bool(step.detail) or step.elapsed_s >= QUICK_STEP_S)
         if self.verbose or not succeeded:
-            self.rich.print(step.format_result(self.columns, succeeded=succeeded))
-        elif is_notable and self.rich.is_interactive:
-            self.rich.print(step.format_success_shortened(self.columns))
-        elif is_notable:
-            self.rich.print(step.format_success_wrapped(self.columns))
+            self.rich.print(result.wrap(self.columns))
+        elif is_oldest and step.is_slow_or_has_detail:  # The oldest step sums up the others.
+            self._print_success(step.rounded_success())
+
+    def _print_success(self, result: StepResult) -> None:
+        """Print one line on a terminal, but the whole text in a pipe or a CI log."""
+        if self.rich.is_interactive:
+            self.rich.print(result.shorten(self.columns))
+        else:
+            self.rich.print(result.wrap(self.columns))
 
 
 def terminal(*, on_stderr: bool = False) -> LabConsole:

@@ -1,8 +1,8 @@
 """Reads and formats the latest measurements of a run, for the live view and for plain output.
 
-`RunState.values` has the latest value for each pair of what was measured and where, such as
-`("pods_running", "lab")`. An unknown value is shown as a question mark, and never as 0. In a list
-of counts, it is left out.
+`RunState.values` has the latest value of each series and target, such as `("pods_running", "lab")`.
+The target "lab" is the whole cluster, "pool" is Consul's gossip pool, and "pod-max" is the pod with
+the highest value. An unknown value is shown as "?" or left out of a list, and is never shown as 0.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,10 +14,11 @@ UNKNOWN = "?"
 
 _MEMBER_SERIES = {"alive": "members_alive", "failed": "members_failed", "left": "members_left"}
 _FULLEST_POD_BACKLOG = ("log_backlog_bytes_max", "pod-max")
+_RESPONSE_TIME_UNIT = "answer ms"  # Like "ms", but `number` shows a time-out as ">10 s".
 
 
 def is_past_steady_phase(state: RunState) -> bool:
-    """Return whether any of the phases that follow the steady state has begun."""
+    """Return whether the run has left its first phase, which measures the steady state."""
     return any(phase in state.begun for phase in ("outage", "flood", "recovery"))
 
 
@@ -35,7 +36,7 @@ def format_consul_p99(state: RunState) -> str:
     """Return the latency of Consul's reads, such as "4.5 ms", or ">10 s" if they time out."""
     if state.p99_ms is None:
         return UNKNOWN
-    return _format_number(state.p99_ms, unit="answer ms")  # This unit is capped at the time-out.
+    return _format_number(state.p99_ms, _RESPONSE_TIME_UNIT)
 
 
 def format_short_consul_p99(state: RunState) -> str:

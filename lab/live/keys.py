@@ -44,7 +44,8 @@ class _Dialog(Enum):
 class KeyHandler:
     """Interprets key presses, and tells the view which keys to offer.
 
-    The reading thread calls `press`, while the drawing thread only reads the flags.
+    The reading thread calls `press`, while the drawing thread only reads the state. An open
+    dialog takes the next key, whatever that is. The pause is independent of the dialogs.
 
     Args:
         on_abort: aborts the run; None when watching the run of another process.
@@ -175,5 +176,5 @@ def _is_in_foreground() -> bool:
     try:
         stdin = sys.stdin.fileno()
         return os.isatty(stdin) and os.tcgetpgrp(stdin) == os.getpgrp()
-    except (OSError, ValueError, AttributeError):
+    except (OSError, ValueError, AttributeError):  # `sys.stdin` can be replaced, closed or None.
         return False

@@ -4,39 +4,63 @@ import re
 from collections.abc import Sequence
 from itertools import pairwise
 
+_DESTINATION_LOGIN = re.compile(
+    r"""
+    ^(?P<before_login>
+        (?:[\w-]+=)?    # the kind of destination, such as "loki="
+        (?:\w+://)?     # the scheme
+    )
+    .*@                 # the login, up to the last "@", since a password can contain any character
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+_URL_PASSWORD = re.compile(
+    r"""
+    (?P<before_password>://[^/:@]*:)    # the user, such as "://me:"
+    [^/]*@                              # the password, up to the last "@" before the path
+    """,
+    re.VERBOSE,
+)
+
 
 def mask_secrets(arguments: Sequence[str]) -> list[str]:
     """Return the arguments with `***` in place of whatever can be a password.
 
-    This hides the value of each `--set`, the login and the query of each `--destination`, and the
-    password in any URL, such as a chart's. For example, `--set token=abc` becomes
-    `--set token=***`. An option may also be written as `--set=token=abc`.
+    Argument                                Result
+    --set token=abc                         --set token=***
+    --destination loki=http://me:pw@a?k=1   --destination loki=http://***@a?***
+    oci://me:pw@host/chart                  oci://me:***@host/chart
     """
-    masked_arguments = []
-    for previous, argument in pairwise(["", *arguments]):
-        masked = argument
-        if previous == "--destination" or masked.startswith("--destination="):
-            masked = _hide_login_and_query(masked)
-        masked = _hide_url_password(masked)
-        if previous == "--set" or masked.startswith("--set="):
-            masked = _hide_assigned_value(masked)
-        masked_arguments.append(masked)
-    return masked_arguments
+    return [_mask_argument(argument, previous) for previous, argument in pairwise(["", *arguments])]
 
 
-def _hide_login_and_query(destination: str) -> str:
-    """Turn `loki=https://me:pw@host/push?key=1` into `loki=https://***@host/push?***`."""
-    before_login = r"(?:--destination=)?(?:[\w-]+=)?(?:\w+://)?"  # The option, a name, the scheme
-    # Everything from there to the last "@" counts as the login.
-    without_login = re.sub(rf"(?s)^({before_login}).*@", r"\1***@", destination)
-    return re.sub(r"(?s)\?.*", "?***", without_login)
+def _mask_argument(argument: str, previous: str) -> str:
+    """Mask one argument. An option's value follows either an "=" or the `previous` argument."""
+    match argument.split("=", maxsplit=1):
+        case ["--destination", value]:
+            return f"--destination={_mask_destination(value)}"
+        case ["--set", value]:
+            return f"--set={_mask_assignment(value)}" if "=" in value else "--set=***"
+
+    if previous == "--destination":
+        return _mask_destination(argument)
+    if previous == "--set":
+        return _mask_assignment(argument)
+    return _mask_url_password(argument)
 
 
-def _hide_url_password(argument: str) -> str:
-    """Turn `oci://me:pw@host/chart` into `oci://me:***@host/chart`."""
-    return re.sub(r"(://[^/:@]*:)[^/]*@", r"\1***@", argument)
+def _mask_destination(destination: str) -> str:
+    # The login goes first, so that a "?" in the password is not taken for the start of the query.
+    without_login = _DESTINATION_LOGIN.sub(r"\g<before_login>***@", destination)
+    address, question_mark, _query = without_login.partition("?")
+    return f"{address}?***" if question_mark else address
 
 
-def _hide_assigned_value(assignment: str) -> str:
-    """Turn `key=value` into `key=***`, also after `--set=`."""
-    return re.sub(r"(?s)^((?:--set=)?[^=]*=).*", r"\1***", assignment)
+def _mask_assignment(assignment: str) -> str:
+    # A URL's password goes first, so that an "=" in it is not taken for the end of the key.
+    key, equals_sign, _value = _mask_url_password(assignment).partition("=")
+    return f"{key}=***" if equals_sign else key
+
+
+def _mask_url_password(text: str) -> str:
+    return _URL_PASSWORD.sub(r"\g<before_password>***@", text)

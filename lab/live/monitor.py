@@ -9,12 +9,12 @@ between the probes' threads would distort the latencies that they measure.
             ...
 """
 
-import contextlib
 import json
 import socket
 import sys
 import threading
 from collections.abc import Callable, Iterator
+from contextlib import closing, contextmanager, suppress
 from contextvars import ContextVar
 from pathlib import Path
 
@@ -31,14 +31,16 @@ EXIT_TIMEOUT_S = 10.0
 """The monitor has the lowest priority, so it needs seconds to exit on a busy machine."""
 SERVE_AFTER_RUN_S_MAX = 15.0
 """After the run, the monitor serves until each viewer has the report, but at most this long."""
+RUN_IS_OVER = b"\n"
+"""This message makes the monitor report the links one last time, and close its output."""
 
 LinksCallback = Callable[[list[LinkStatus]], None]
 
 _page_server: ContextVar["_PageServer | None"] = ContextVar("page_server", default=None)
-"""This is the server of the enclosing `serve_live_page`."""
+"""`serve_live_page` leaves its server here for `monitor_run`, which is called many layers below."""
 
 
-@contextlib.contextmanager
+@contextmanager
 def serve_live_page() -> Iterator[str | None]:
     """Serve the page of the block's latest run. Yield its address, or None if that fails."""
     server = _start_page_server()
@@ -54,7 +56,7 @@ def serve_live_page() -> Iterator[str | None]:
         server.stop_monitor()
 
 
-@contextlib.contextmanager
+@contextmanager
 def monitor_run(
     run: Path, on_change: LinksCallback, render: LiveRenderer | None = None
 ) -> Iterator[None]:
@@ -63,20 +65,20 @@ def monitor_run(
     Args:
         run: the run's folder.
         on_change: is called from another thread, with all links, whenever a link has changed.
-        render: renders the page of a run that is not an experiment. The monitor imports the
-            function by its name, so it must be at the top level of a module.
+        render: replaces the default page, for example with the scorecard of a shipper test. The
+            monitor imports the function by its name, so it must be at the top level of a module.
 
     Raises:
         Unavailable: the process cannot be started.
     """
-    with contextlib.ExitStack() as stack:
-        server = _page_server.get()
-        # The server's monitor outlives the run, to serve its report. The server stops it later.
-        monitor = server.claim_fresh_monitor() if server else None
-        if monitor is None:  # A monitor without a page ends with the run.
-            monitor = stack.enter_context(contextlib.closing(MonitorProcess()))
+    server = _page_server.get()
+    page_monitor = server.renew_monitor() if server else None
 
-        with monitor.follow_run(run, on_change, render):
+    if page_monitor:  # It outlives the run to serve the report, and the server closes it.
+        with page_monitor.follow_run(run, on_change, render):
+            yield
+    else:
+        with closing(MonitorProcess()) as monitor, monitor.follow_run(run, on_change, render):
             yield
 
 
@@ -89,7 +91,11 @@ class MonitorProcess:
         self._child = ChildProcess(command, pass_fds=descriptors)
         self._reader: threading.Thread | None = None
 
-    @contextlib.contextmanager
+    @property
+    def has_followed_run(self) -> bool:
+        return self._reader is not None
+
+    @contextmanager
     def follow_run(
         self, run: Path, on_change: LinksCallback, render: LiveRenderer | None = None
     ) -> Iterator[None]:
@@ -100,55 +106,59 @@ class MonitorProcess:
         self._reader.start()
 
         renderer_name = f"{render.__module__}:{render.__qualname__}" if render else None
-        request = json.dumps([str(run.absolute()), renderer_name])
-        self._child.send(request.encode() + b"\n")
+        request = {"folder": str(run.absolute()), "renderer": renderer_name}
+        self._child.send(json.dumps(request).encode() + b"\n")
         try:
             yield
         finally:
-            self._child.send(b"\n")  # An empty line says that the run is over.
-            self._reader.join(EXIT_TIMEOUT_S)
+            self._child.send(RUN_IS_OVER)
+            self._reader.join(EXIT_TIMEOUT_S)  # Wait for the last report of the links.
 
     def close(self) -> None:
         """End the monitor. After a run, it first gets time to hand the report to its viewers."""
-        if self._reader:  # This exists once the monitor has followed a run.
+        if self.has_followed_run:
             self._child.close_stdin_and_wait(SERVE_AFTER_RUN_S_MAX + EXIT_TIMEOUT_S)
-        self._child.end(EXIT_TIMEOUT_S)  # Terminate the process if it is still running.
+        self._child.end(grace_s=EXIT_TIMEOUT_S)
 
-        if self._reader:
+        if self._reader:  # It is still reading if the monitor was stuck at the end of the run.
             self._reader.join(EXIT_TIMEOUT_S)
         self._child.output.close()
 
     def _read_link_updates(self, on_change: LinksCallback) -> None:
         for line in self._child.output:
-            with contextlib.suppress(ValueError, TypeError):  # A killed monitor cuts its last line.
+            try:
                 links = [LinkStatus(**fields) for fields in json.loads(line)]
-                on_change(links)
+            except (ValueError, TypeError):  # A killed monitor may leave half a line.
+                continue
+            on_change(links)
 
 
 class _PageServer:
     """Keeps the live page at one address over several runs, although each needs a new monitor."""
 
     def __init__(self, port: int) -> None:
-        # The monitor inherits the socket, so this process closes its own copy at once.
-        with listen(port) as listener:
-            self.address = listener_url(listener)
-            self._port = listener.getsockname()[1]
-            self._monitor: MonitorProcess | None = MonitorProcess(listener)
-        self._has_served_a_run = False
+        self.address = ""
+        self._port = port
+        self._monitor: MonitorProcess | None = None
+        self._start_monitor()  # The user can open the page before the first run begins.
 
-    def claim_fresh_monitor(self) -> MonitorProcess | None:
-        """Return a monitor for the next run, or None if the port cannot be opened again."""
-        if not self._has_served_a_run:  # The first run uses the monitor from `__init__`.
-            self._has_served_a_run = True
-            return self._monitor
+    def renew_monitor(self) -> MonitorProcess | None:
+        """Return an unused monitor, or None if no new one can be started on the port.
 
-        self.stop_monitor()
-        try:
-            with listen(self._port) as listener:
-                self._monitor = MonitorProcess(listener)
-        except LabError:
-            return None
+        This first stops the previous run's monitor, which can take tens of seconds.
+        """
+        if self._monitor is None or self._monitor.has_followed_run:
+            self.stop_monitor()
+            with suppress(LabError):
+                self._start_monitor()
         return self._monitor
+
+    def _start_monitor(self) -> None:
+        # The monitor inherits the socket, so this process closes its own copy at once.
+        with listen(self._port) as listener:
+            self.address = listener_url(listener)
+            self._port = listener.getsockname()[1]  # This replaces `ANY_FREE_PORT`.
+            self._monitor = MonitorProcess(listener)
 
     def stop_monitor(self) -> None:
         if self._monitor:
@@ -157,7 +167,8 @@ class _PageServer:
 
 
 def _start_page_server() -> _PageServer | None:
+    """Start the server on the preferred port, or else on any port. Return None if both fail."""
     for port in (LIVE_PAGE_PORT, ANY_FREE_PORT):
-        with contextlib.suppress(LabError):
+        with suppress(LabError):
             return _PageServer(port)
     return None

@@ -4,10 +4,12 @@ A *link* is a step of the cascading failure, and *judging* decides whether it ha
 `python -m lab.live.monitor_child [SOCKET]` serves the page on the inherited socket, if it gets one.
 The parent controls the process through standard input:
 
-1. The first line, such as `["/runs/a", null]`, names the run's folder and any function that
-   renders its page. From then on, the process prints all links as JSON whenever one changes.
+1. The first line names the run and any function that renders its page, as in
+   `{"folder": "/runs/a", "renderer": null}`. The process then prints the links after each change.
 2. An empty line says that the run is over. The process judges once more, and closes its output.
 3. The end of the input makes the process exit, as soon as its viewers have the final report.
+
+An exception ends only this process: the run goes on without its links and its page.
 """
 
 import json
@@ -27,8 +29,8 @@ from urllib.parse import parse_qsl, urlsplit
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite
 from lab.checkers.result import LinkResult
-from lab.core.errors import LabError
 from lab.core.paths import STATE
+from lab.history.history import Event
 from lab.history.tail import HistoryTail
 from lab.live.buttons import Buttons, text_reply
 from lab.live.monitor import EXIT_TIMEOUT_S, SERVE_AFTER_RUN_S_MAX
@@ -39,81 +41,99 @@ from lab.report.serve.live_page import HttpReply, LivePage
 NICENESS = 19
 """The monitor has the lowest priority, so that probes, nodes and load go first."""
 VIEWERS_POLL_INTERVAL_S = 0.5
+FINISH_REPLIES_S_MAX = EXIT_TIMEOUT_S / 2
+"""The last HTTP replies may take half of the time that the parent allows for the exit."""
+
+
+def main(arguments: Sequence[str]) -> None:
+    """Follow the parent's three messages. The only argument is the socket's file descriptor."""
+    os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    monitor = _Monitor()
+    if arguments:
+        monitor.start_server(socket.socket(fileno=int(arguments[0])))
+
+    # The pipe is unbuffered, because `select` cannot see a line that is already in a buffer.
+    with FileIO(sys.stdin.fileno()) as from_parent:
+        first_line = from_parent.readline()
+        if not first_line:  # The parent has exited without starting a run.
+            return
+        request = json.loads(first_line)
+        monitor.attach_run(Path(request["folder"]), request["renderer"])
+
+        monitor.judge_until_next_message(from_parent)
+        monitor.judge_once_more_and_close_output()
+        from_parent.read()  # Skip the empty line, and block until the parent closes the pipe.
+
+    monitor.finish_serving()
 
 
 class _Monitor:
-    """Follows one run to its final report."""
+    """Follows one run to its final report.
+
+    The main thread judges at intervals, and the server's threads also judge when they answer a
+    request. Both judge and print only while they hold `GrowingRun.lock`.
+    """
 
     def __init__(self) -> None:
         self._clock = SystemClock()
-        # The page is served before the run is known, so there are no events at first.
-        self._run = GrowingRun(lambda: (), self._clock, on_judged=self._print_links_if_changed)
-        self._page = LivePage(self._run, self._read_final_report)
-        self._buttons = Buttons(STATE, self._clock)
         self._run_folder: Path | None = None
+        self._history: HistoryTail | None = None
+        self._server: LocalSite | None = None
         self._printed_links: list[LinkStatus] = []
 
-    def main(self, arguments: Sequence[str]) -> None:
-        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
-        site = self._start_site(int(arguments[0])) if arguments else None
+        self._run = GrowingRun(self._read_events, self._clock, on_judged=self._print_changed_links)
+        self._page = LivePage(self._run, self._read_final_report)
+        self._buttons = Buttons(STATE, self._clock)
 
-        # A buffer would hide the second line from `select`.
-        with os.fdopen(sys.stdin.fileno(), "rb", buffering=0) as from_parent:
-            self._open_run(from_parent.readline(), site)
-            self._judge_until_run_ends(from_parent)
-            self._judge_last_time_and_close_output()
-            from_parent.read()  # Keep serving until the parent closes the pipe.
+    def start_server(self, listener: socket.socket) -> None:
+        """Serve the page in a background thread, until the process exits."""
+        self._server = LocalSite(self._answer_get, listener, post=self._buttons.answer)
+        serve_forever = partial(self._server.serve, close_within_s=None)
+        threading.Thread(target=serve_forever, daemon=True).start()
 
-        self._wait_for_viewers()
-        if site:
-            # This stays well within the time that the parent allows for the exit.
-            site.finish_replies(EXIT_TIMEOUT_S / 2)
+    def attach_run(self, folder: Path, renderer_name: str | None) -> None:
+        self._run_folder = folder
+        if self._server:
+            self._buttons.attach_run(folder, self._server.address)
 
-    def _start_site(self, descriptor: int) -> LocalSite:
-        listener = socket.socket(fileno=descriptor)
-        site = LocalSite(self._answer_request, listener, post=self._buttons.answer)
-        # The site ends with the process, so it need not wake up to check whether it is closed.
-        serve = partial(site.serve, close_within_s=None)
-        threading.Thread(target=serve, daemon=True).start()
-        return site
+        with self._run.lock:  # No request may see the events without their renderer.
+            self._run.render = resolve_name(renderer_name) if renderer_name else None
+            self._history = HistoryTail.for_run(folder)
 
-    def _open_run(self, request: bytes, site: LocalSite | None) -> None:
-        """Attach the parent's run. Its events come last, because the page shows them at once."""
-        folder, renderer_name = json.loads(request)
-        self._run.render = resolve_name(renderer_name) if renderer_name else None
-        self._run_folder = Path(folder)
-
-        if site:
-            self._buttons.attach_run(self._run_folder, site.address)
-        self._run.read_events = HistoryTail.for_run(self._run_folder).read_new_events
-
-    def _judge_until_run_ends(self, from_parent: FileIO) -> None:
+    def judge_until_next_message(self, from_parent: FileIO) -> None:
+        """Judge new events until the parent sends something, or closes the pipe."""
         while True:
-            next_judgement_in_s = self._run.update()  # This reads new events, and judges them.
+            next_judgement_in_s = self._run.update()
             readable, _, _ = select([from_parent], [], [], next_judgement_in_s)
-            if readable:  # The parent has sent the empty line, or is gone.
+            if readable:
                 return
 
-    def _judge_last_time_and_close_output(self) -> None:
-        # A thread that serves the page can also judge and print, but only while it holds this lock.
+    def judge_once_more_and_close_output(self) -> None:
         with self._run.lock:
             self._run.update(force=True)
-            # This closes the pipe, which the parent waits for, and still lets later writes succeed.
-            os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+            _redirect_stdout_to_devnull()
 
-    def _wait_for_viewers(self) -> None:
-        """Wait until each browser that shows the page has the final report, or stops polling."""
+    def finish_serving(self) -> None:
+        """Wait, for a limited time, until each viewer has the final report, if the run has one."""
         deadline_s = self._clock.now_s() + SERVE_AFTER_RUN_S_MAX
-        while self._page.count_viewers() > 0 and self._read_final_report():
-            if self._clock.now_s() >= deadline_s:
-                return
+        while self._is_report_awaited() and self._clock.now_s() < deadline_s:
             self._clock.sleep(VIEWERS_POLL_INTERVAL_S)
 
-    def _answer_request(self, address: str) -> HttpReply:
-        url = urlsplit(address)
+        if self._server:
+            self._server.finish_replies(FINISH_REPLIES_S_MAX)
+
+    def _is_report_awaited(self) -> bool:
+        return self._page.count_viewers() > 0 and bool(self._read_final_report())
+
+    def _answer_get(self, request_target: str) -> HttpReply:
+        url = urlsplit(request_target)
         if url.path != "/":
             return text_reply(404, "This server only has the page of the current run, at /.\n")
         return self._page.answer(dict(parse_qsl(url.query)))
+
+    def _read_events(self) -> Sequence[Event]:
+        """Return the run's new events. The page is already served before there is a run."""
+        return self._history.read_new_events() if self._history else ()
 
     def _read_final_report(self) -> bytes | None:
         if self._run_folder is None:
@@ -121,7 +141,7 @@ class _Monitor:
         report = self._run_folder / "report.html"
         return report.read_bytes() if report.is_file() else None
 
-    def _print_links_if_changed(self, results: Sequence[LinkResult]) -> None:
+    def _print_changed_links(self, results: Sequence[LinkResult]) -> None:
         links = [LinkStatus.of(result) for result in results]
         if links != self._printed_links:
             self._printed_links = links
@@ -129,10 +149,11 @@ class _Monitor:
             sys.stdout.flush()
 
 
+def _redirect_stdout_to_devnull() -> None:
+    """Close the pipe to the parent. Unlike `sys.stdout.close()`, this lets later writes succeed."""
+    with Path(os.devnull).open("wb") as devnull:
+        os.dup2(devnull.fileno(), sys.stdout.fileno())
+
+
 if __name__ == "__main__":
-    try:
-        _Monitor().main(sys.argv[1:])
-    except (LabError, OSError, ValueError):
-        # The history is unreadable, or the parent is gone: a pipe is broken, or its first line is
-        # empty and thus not JSON. A run goes on without its monitor.
-        sys.exit(1)
+    main(sys.argv[1:])

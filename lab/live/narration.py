@@ -3,84 +3,104 @@
 `lab.live.plain_lines` prints these sentences. The lab's internal states, such as the steps of an
 injection, get no sentence here, and only `--verbose` shows them.
 
-The sentences are clauses without a full stop, because each is printed after its time. Only the one
-for the steady phase comes before there are times, so it stands alone.
+Most sentences follow a time, as in "-40 s  Kafka is frozen", so they have no full stop.
 """
+
+from collections.abc import Mapping, Sequence
+from typing import Any
 
 from lab.core.formatting import long_duration, short_node
 from lab.faults.slow_network import PATH_WORDS
-from lab.faults.table import ACTIONS
+from lab.faults.table import ACTIONS as FAULTS_AND_REMEDIES
 from lab.history.history import Event
 from lab.report.events import describe_event
 from lab.report.run.state import RunState
 
 FAULT_SENTENCES = {
-    "pause-broker": {"injected": "Kafka is frozen", "healed": "Kafka is back"},
-    "stop-broker": {"injected": "Kafka is stopped", "healed": "Kafka is back"},
-    "kill-consul-leader": {"injected": "Consul's leader is killed"},
+    ("pause-broker", "injected"): "Kafka is frozen",
+    ("pause-broker", "healed"): "Kafka is back",
+    ("stop-broker", "injected"): "Kafka is stopped",
+    ("stop-broker", "healed"): "Kafka is back",
+    ("kill-consul-leader", "injected"): "Consul's leader is killed",
 }
 """Any other fault is called by its name: "kill-pod is injected"."""
 
 
 def narrate_event(event: Event, run: RunState) -> str | None:
     """Return the sentence for an event, or None. `run` must already include the event."""
-    sentence = None
+    sentence: str | None = None
     match event.kind:
         case "phase" if event["phase"] == "steady" and event["state"] == "begin":
+            # This line has no time in front of it, so it is a full sentence.
             sentence = "The load is running, and the lab measures the steady state."
         case "fault":
             sentence = _narrate_fault(event, run)
         case "backlog" if event["state"] == "write":
-            # To save time, the pods write the logs of a long outage during a short one.
-            outage = long_duration(run.experiment.get("workload", {}).get("backlog_s", 0))
-            sentence = f"the pods write the logs of an outage of {outage}, as a time-lapse"
-        case "locust" if event.get("profile") == "flood":
+            sentence = _narrate_time_lapse(run)
+        case "locust" if event.get("profile") == "flood":  # The load generator floods the logs.
             verb = "starts" if event["change"] == "start" else "ends"
             sentence = f"the synthetic log burst {verb}"
         case "node":
             sentence = _narrate_node(event["node"], run)
-        case "action":
+        case "action":  # An operator responds, for example by shedding load.
             sentence = describe_event(event)
         case "recovery":
             sentence = _narrate_recovery(event)
         case "end" if run.ended != "completed":
-            sentence = f"run {run.ended}"
+            sentence = f"run {run.ended}"  # such as "run aborted: the disk is full"
     return sentence
 
 
 def _narrate_fault(event: Event, run: RunState) -> str | None:
-    change = event["change"]
-    if change == "hit":  # A fault such as kill-pod has acted on some pods.
-        pods = ", ".join(event.get("pods", ())) or "no pod"
-        return f"{event['fault']} hits {pods}"
-    if change not in ("injected", "healed"):
-        return None
+    """Describe an event such as `{"fault": "pause-broker", "change": "injected"}`."""
+    match event["change"]:
+        case "hit":  # A fault such as kill-pod has acted on some pods.
+            pods = ", ".join(event.get("pods", ())) or "no pod"
+            return f"{event['fault']} hits {pods}"
+        case "healed" if _leaves_nothing_to_heal(event["fault"]):
+            return None
+        case "injected" | "healed" if event["fault"] == "slow-network":
+            return _narrate_slow_network(event["change"], _fault_settings(event, run))
+        case "injected" | "healed" as change:
+            name = event["fault"]
+            return FAULT_SENTENCES.get((name, change), f"{name} is {change}")
+        case _:  # Changes such as "open", "witnessed" and "closed" are internal.
+            return None
 
-    name = event["fault"]
-    if change == "healed" and name in ACTIONS and ACTIONS[name].acts_once:
-        return None  # A fault such as a kill leaves nothing to heal.
-    if name == "slow-network":
-        return _narrate_slow_network(event, run)
-    return FAULT_SENTENCES.get(name, {}).get(change, f"{name} is {change}")
+
+def _leaves_nothing_to_heal(name: str) -> bool:
+    fault_class = FAULTS_AND_REMEDIES.get(name)
+    return fault_class is not None and fault_class.acts_once
 
 
-def _narrate_slow_network(event: Event, run: RunState) -> str:
-    # `number` is the fault's position in the experiment. Older histories do not have it.
-    number = event.get("number")
-    faults = run.experiment.get("faults", ())
-    settings = faults[number] if number in range(len(faults)) else {}
+def _fault_settings(event: Event, run: RunState) -> Mapping[str, Any]:
+    """Return the experiment's entry for the event's fault, or an empty one if it is unknown."""
+    faults: Sequence[Mapping[str, Any]] = run.experiment.get("faults", ())
+    index = event.get("number")  # Older histories do not have it.
+    if isinstance(index, int) and 0 <= index < len(faults):
+        return faults[index]
+    return {}
 
+
+def _narrate_slow_network(change: str, settings: Mapping[str, Any]) -> str:
+    """Return a sentence such as "the network between Kafka and its clients is slow"."""
     # The path is named, because several paths may be slow at once.
-    path = PATH_WORDS.get(settings.get("path", ""))
-    network = f"the network {path}" if path else "the network"
+    between_whom = PATH_WORDS.get(settings.get("path", ""))
+    network = f"the network {between_whom}" if between_whom else "the network"
 
-    if event["change"] == "healed":
+    if change == "healed":
         return f"{network} is normal again"
     if settings.get("loss_ratio") == 1:
         return f"{network} is partitioned"
+    if settings.get("delay_ms") == 0:
+        return f"{network} loses packets"
+    return f"{network} is slow"
 
-    only_loses_packets = settings.get("delay_ms") == 0
-    return f"{network} loses packets" if only_loses_packets else f"{network} is slow"
+
+def _narrate_time_lapse(run: RunState) -> str:
+    """Say that the pods write the logs of a long outage during a short one, to save time."""
+    outage = long_duration(run.experiment.get("workload", {}).get("backlog_s", 0))
+    return f"the pods write the logs of an outage of {outage}, as a time-lapse"
 
 
 def _narrate_node(node: str, run: RunState) -> str | None:
@@ -99,7 +119,9 @@ def _narrate_node(node: str, run: RunState) -> str | None:
 
 
 def _narrate_recovery(event: Event) -> str:
-    if event["state"] in ("recovered", "relapsed"):
-        return f"the platform has {event['state']}"
+    if event["state"] == "recovered":
+        return "the platform has recovered"
+    if event["state"] == "relapsed":
+        return "the platform has relapsed"
     # The other states are "ended early", "ended by the user" and "stopped early, because ...".
     return f"the run is {event['state']}"

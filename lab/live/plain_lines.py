@@ -7,8 +7,8 @@ phase, each line begins with its time, which usually counts from Kafka's return:
       +12 s  node w3 is NotReady
       +20 s  … nodes: 5 of 6 Ready; pods: 41 running; Consul p99: 4.5 ms
 
-`--verbose` prints every phase and every state of a fault instead, and a fuller status line more
-often. The command's log file always has those lines.
+Phases, faults and nodes also have a *technical line*, such as "phase outage of 40 s". It goes to
+the command's log, and with `--verbose` it replaces the sentence.
 """
 
 import threading
@@ -28,6 +28,7 @@ from lab.report.run.state import LinkStatus, RunState, RunTracker
 
 VERBOSE_STATUS_INTERVAL_S = 10.0
 _HANGING_INDENT = 2
+_TIME_COLUMNS = len("+1200 s")
 
 
 class PlainLineOutput:
@@ -45,30 +46,21 @@ class PlainLineOutput:
 
     def observe(self, event: Event) -> None:
         """Print the line for an event, if it has one, or else a status line if that is due."""
-        technical_line = self._tracker.observe(event)  # for example, "phase outage of 40 s"
+        technical_line = self._tracker.observe(event)
         if event.kind == "phase" and not self._shows_times:
-            self._note_early_phase(event.at_s)
+            self._restart_status_interval(event.at_s)
+            if figures.is_past_steady_phase(self._tracker.state):
+                self._begin_timed_lines(event.at_s)
 
-        if technical_line:
-            if self._verbose:
-                self._print(event.at_s, technical_line)
-                return
+        if technical_line and not self._verbose:
             log.info("%s", escape_control_characters(technical_line))
 
-        if sentence := narrate_event(event, self._tracker.state):
+        if technical_line and self._verbose:
+            self._print(event.at_s, technical_line)
+        elif sentence := narrate_event(event, self._tracker.state):
             self._print(event.at_s, sentence)
         elif event.kind == "sample" and event.at_s >= self._next_status_s:
             self._print_status(event.at_s)
-
-    def _note_early_phase(self, at_s: float) -> None:
-        """Restart the interval of the status lines. After the steady phase, begin to show times."""
-        self._next_status_s = at_s + self._status_interval_s
-
-        state = self._tracker.state
-        if figures.is_past_steady_phase(state):
-            # The note says from which moment the times count.
-            self._print(at_s, f"The experiment begins. {state.clock.note}")
-            self._shows_times = True
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         """Print each *link*, a step of the cascading failure, once it has happened (*fired*).
@@ -77,15 +69,22 @@ class PlainLineOutput:
         """
         self._tracker.update_links(links)
 
-        titles = {link.link: link.title for link in links}
-        fired = [(link.fired_at_s, link.link) for link in links if link.fired_at_s is not None]
-        for fired_at_s, number in sorted(fired):
-            if number not in self._printed_links:
+        for link in sorted(links, key=lambda link: (link.fired_at_s or 0.0, link.link)):
+            number = link.link
+            if link.fired_at_s is not None and number not in self._printed_links:
                 self._printed_links.add(number)
-                self._print(fired_at_s, f"link {number} fired: {titles[number]}")
+                self._print(link.fired_at_s, f"link {number} fired: {link.title}")
+
+    def _begin_timed_lines(self, at_s: float) -> None:
+        """Say from which moment the times count. Only the lines after this one have a time."""
+        self._print(at_s, f"The experiment begins. {self._tracker.state.clock.note}")
+        self._shows_times = True
+
+    def _restart_status_interval(self, at_s: float) -> None:
+        self._next_status_s = at_s + self._status_interval_s
 
     def _print_status(self, at_s: float) -> None:
-        self._next_status_s = at_s + self._status_interval_s
+        self._restart_status_interval(at_s)
         state = self._tracker.snapshot(at_s)
         if self._verbose:
             self._print(at_s, _format_full_status(state))
@@ -93,8 +92,17 @@ class PlainLineOutput:
             self._print(at_s, f"… {_format_brief_status(state)}")
 
     def _print(self, at_s: float, text: str) -> None:
-        """Print a line, and copy it to the command's log."""
-        prefix, hanging_indent = self._prefix_and_indent(at_s)
+        """Print a line after its time, if times are shown yet, and copy it to the command's log."""
+        state = self._tracker.state
+        if self._shows_times:
+            time = offset(at_s - state.clock.zero_s).replace(NBSP, " ")
+            prefix = f"{time:>{_TIME_COLUMNS}}  "
+            # `wrap` counts the indent from the first character that is not a space.
+            hanging_indent = len(prefix.lstrip()) + _HANGING_INDENT
+        else:
+            prefix = "SIMULATED: " if state.simulated else ""
+            hanging_indent = _HANGING_INDENT
+
         line = prefix + escape_control_characters(text)
         log.info("%s", line)
 
@@ -102,16 +110,6 @@ class PlainLineOutput:
         with self._print_lock:  # The parts of a wrapped line stay together.
             for part in parts:
                 self._console.print(part, markup=False, highlight=False, soft_wrap=True)
-
-    def _prefix_and_indent(self, at_s: float) -> tuple[str, int]:
-        """Return the time, or before there are times the mark of a simulation, and the indent."""
-        state = self._tracker.state
-        if not self._shows_times:
-            return ("SIMULATED: " if state.simulated else ""), _HANGING_INDENT
-
-        time = offset(at_s - state.clock.zero_s).replace(NBSP, " ")
-        # `wrap` adds the padding before the time to the indent by itself.
-        return f"{time:>7}  ", len(f"{time}  ") + _HANGING_INDENT
 
 
 def _format_brief_status(state: RunState) -> str:

@@ -1,15 +1,14 @@
 """Holds a *step* of a command's progress, such as "Starting the nodes", and formats it.
 
-While a step runs, a terminal shows it with a spinner. A finished step may leave a line:
-
-    ✓ Sizing (20 s): 3 cores
-    ✗ Sizing (9.1 s of 9 s allowed)
+… Sizing (1 min): 2 of 3 nodes       a status line, while the step runs without a terminal
+✓ Sizing (20 s): 3 cores             a success, with its *detail* after the colon
+✗ Sizing (9.1 s of 9 s allowed)      a failure
 """
 
 import threading
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TextColumn
@@ -23,22 +22,57 @@ from lab.live.printable import escape_control_characters
 QUICK_STEP_S = 2.0
 """A shorter step needs no duration, because nobody wonders what happened in so short a pause."""
 
-_SUCCEEDED = "✓"
-_FAILED = "✗"
-_MARK_COLUMNS = len(f"{_SUCCEEDED} ")
-_CONTINUATION_INDENT = 4
+_MARK_COLUMNS = len("✓ ")
+
+
+@dataclass(frozen=True, slots=True)
+class StepResult:
+    """Holds the parts of the line that a finished step leaves."""
+
+    succeeded: bool
+    title: str
+    duration: str  # such as " (20 s)", or empty
+    detail: str
+
+    @property
+    def text(self) -> str:
+        return _append_detail(self.title + self.duration, self.detail)
+
+    def wrap(self, columns: int) -> Text:
+        """Return the whole result, in as many lines as it needs."""
+        title = escape_control_characters(self.title)
+        lines = screen.wrap(self._line(title), hang=4, columns=columns)
+        return self._colour("\n".join(lines), title)
+
+    def shorten(self, columns: int) -> Text:
+        """Return the result in one line. A long title is cut, so that the duration still fits."""
+        title_columns = columns - _MARK_COLUMNS - len(self.duration)
+        title = screen.shorten(escape_control_characters(self.title), title_columns)
+        return self._colour(screen.shorten(self._line(title), columns), title)
+
+    def _line(self, title: str) -> str:
+        mark = "✓" if self.succeeded else "✗"
+        return escape_control_characters(
+            _append_detail(f"{mark} {title}{self.duration}", self.detail)
+        )
+
+    def _colour(self, text: str, title: str) -> Text:
+        """Colour the mark, and dim what follows the title. `screen` can only fit plain text."""
+        styled = Text(text)
+        styled.stylize("green" if self.succeeded else "red", start=0, end=1)
+        styled.stylize("dim", start=_MARK_COLUMNS + len(title))
+        return styled
 
 
 @dataclass(eq=False)
 class ConsoleStep:
-    """Implements `lab.core.progress.ProgressStep`."""
+    """Holds a running step. The code that does the work reports its progress with `set_detail`."""
 
     clock: Clock
     title: str
     allowed_s: float | None  # a time limit to show, which is not enforced here
     started_s: float
     detail: str = ""
-    ended: threading.Event = field(default_factory=threading.Event)  # set by the console
 
     def set_detail(self, text: str) -> None:
         self.detail = text
@@ -53,45 +87,28 @@ class ConsoleStep:
             return f"{self.elapsed_s:.1f} s of {self.allowed_s:.0f} s allowed"
         return f"{self.elapsed_s:.1f} s"
 
-    def with_detail(self, text: str, separator: str = ": ") -> str:
-        """Append the step's detail to a text, if it has one."""
-        return f"{text}{separator}{self.detail}" if self.detail else text
+    @property
+    def is_slow_or_has_detail(self) -> bool:
+        return bool(self.detail) or self.elapsed_s >= QUICK_STEP_S
 
-    def format_result(self, columns: int, *, succeeded: bool) -> Text:
-        """Return the outcome with the exact time, for a failed step or for `--verbose`."""
-        mark = _SUCCEEDED if succeeded else _FAILED
-        return self._wrap_result(mark, f" ({self.elapsed_text})", columns)
+    def exact_result(self, *, succeeded: bool) -> StepResult:
+        return StepResult(succeeded, self.title, f" ({self.elapsed_text})", self.detail)
 
-    def format_success_wrapped(self, columns: int) -> Text:
-        """Return a success with its rough time and its whole text, for a pipe or a CI log."""
-        return self._wrap_result(_SUCCEEDED, self._rough_duration(), columns)
-
-    def format_success_shortened(self, columns: int) -> Text:
-        """Return a success with its rough time in one line, for a terminal."""
-        duration = self._rough_duration()
-        # The title is cut first, so that the duration still fits.
-        title_columns = columns - _MARK_COLUMNS - len(duration)
-        title = screen.shorten(escape_control_characters(self.title), title_columns)
-
-        line = escape_control_characters(self.with_detail(f"{_SUCCEEDED} {title}{duration}"))
-        return _style_result([screen.shorten(line, columns)], _SUCCEEDED, title)
-
-    def _rough_duration(self) -> str:
-        return "" if self.elapsed_s < QUICK_STEP_S else f" ({long_duration(self.elapsed_s)})"
-
-    def _wrap_result(self, mark: str, duration: str, columns: int) -> Text:
-        title = escape_control_characters(self.title)
-        line = escape_control_characters(self.with_detail(f"{mark} {title}{duration}"))
-        lines = screen.wrap(line, hang=_CONTINUATION_INDENT, columns=columns)
-        return _style_result(lines, mark, title)
+    def rounded_success(self) -> StepResult:
+        duration = "" if self.elapsed_s < QUICK_STEP_S else f" ({long_duration(self.elapsed_s)})"
+        return StepResult(succeeded=True, title=self.title, duration=duration, detail=self.detail)
 
 
-def _style_result(lines: Sequence[str], mark: str, title: str) -> Text:
-    """Colour the mark, and dim what follows the title, assuming that the title is not wrapped."""
-    styled = Text("\n".join(lines))
-    styled.stylize("green" if mark == _SUCCEEDED else "red", 0, len(mark))
-    styled.stylize("dim", _MARK_COLUMNS + len(title))
-    return styled
+def format_status_line(oldest: ConsoleStep, newest: ConsoleStep) -> str:
+    """Sum up the running steps, as in "… Starting the lab (1 min): Pulling images, 3 of 5"."""
+    heading = f"… {oldest.title} ({long_duration(oldest.elapsed_s)})"
+    if newest is oldest:
+        return _append_detail(heading, oldest.detail)
+    return _append_detail(f"{heading}: {newest.title}", newest.detail, separator=", ")
+
+
+def _append_detail(text: str, detail: str, separator: str = ": ") -> str:
+    return f"{text}{separator}{detail}" if detail else text
 
 
 class Spinners:
@@ -103,7 +120,11 @@ class Spinners:
 
     @contextmanager
     def show(self, step: ConsoleStep, console: Console) -> Iterator[None]:
-        """Show the step with a spinner while the block runs."""
+        """Show the step with a spinner while the block runs, if the console can redraw lines."""
+        if not console.is_interactive:
+            yield
+            return
+
         with self._lock:
             if self._display is None:
                 self._display = _create_display(console)

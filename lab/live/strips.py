@@ -9,25 +9,20 @@ The picture of a run has three kinds of strip, which share one `TimeScale`:
 
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
-from itertools import groupby
+from dataclasses import dataclass, replace
 
 from lab.core.formatting import phase_label
+from lab.live.fragments import Fragment, Line, merge_same_style
 
-StyledText = tuple[str, str]
-"""A text and its Rich style, such as `("──", "green")`."""
 ReadyChanges = Sequence[tuple[float, str]]
 """The changes of a node's Ready condition: `[(5.0, "True"), (42.0, "Unknown")]`."""
 
-PLAIN = ""
-"""A text with this style has the terminal's own colours."""
-
 _EPSILON = 1e-6
-"""A span that ends this much earlier, in seconds or columns, stays out of the next column."""
+"""This is taken off a span's end, so that an end on a boundary does not touch the next column."""
 
 _DURATION_S_MIN = 1e-6
 _SEVERITY_BY_CONDITION = {"True": 0, "Unknown": 1, "False": 2}
-_BLANK: StyledText = (" ", PLAIN)
+_BLANK = Fragment(" ")
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +87,14 @@ class SparklineScale:
     logarithmic: bool = False  # suits values that range from milliseconds to seconds
     shows_minimum: bool = False  # A column shows its lowest value instead of its highest.
 
-    def position(self, value: float) -> float:
-        """Return where a value lies on the axis: the value itself, or its logarithm."""
+    def level(self, value: float, level_count: int) -> int:
+        """Return the height of a value's bar, from 0 for `low` to `level_count - 1` for `high`."""
+        bottom = self._on_axis(self.low)
+        top = self._on_axis(self.high)
+        share = (self._on_axis(value) - bottom) / (top - bottom)
+        return _clamp(int(share * level_count), level_count - 1)
+
+    def _on_axis(self, value: float) -> float:
         return math.log10(max(value, self.low)) if self.logarithmic else value
 
 
@@ -117,10 +118,10 @@ class ReadyPeriod:
     def severity(self) -> int:
         return _SEVERITY_BY_CONDITION.get(self.condition, _SEVERITY_BY_CONDITION["Unknown"])
 
-    def cell(self, glyphs: Glyphs) -> StyledText:
+    def cell(self, glyphs: Glyphs) -> Fragment:
         if self.is_ready:
-            return glyphs.ready, "green"
-        return (glyphs.not_ready if self.condition == "False" else glyphs.unknown), "red"
+            return Fragment(glyphs.ready, "green")
+        return Fragment(glyphs.not_ready if self.condition == "False" else glyphs.unknown, "red")
 
 
 def ready_periods(changes: ReadyChanges, now_s: float) -> list[ReadyPeriod]:
@@ -141,7 +142,7 @@ def phase_ruler(phases: Sequence[tuple[str, float]], scale: TimeScale, glyphs: G
     return ruler[: scale.columns].ljust(scale.columns)
 
 
-def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> list[StyledText]:
+def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> Line:
     """Draw a node's Ready condition. Each column shows the worst condition within its time."""
     cells = [_BLANK] * scale.columns
 
@@ -156,61 +157,51 @@ def node_strip(changes: ReadyChanges, scale: TimeScale, glyphs: Glyphs) -> list[
 
 def sparkline(
     values_by_second: Mapping[int, float],
-    scale: TimeScale,
+    time_scale: TimeScale,
     glyphs: Glyphs,
-    vertical: SparklineScale,
-) -> list[StyledText]:
+    value_scale: SparklineScale,
+) -> Line:
     """Draw a series of numbers. A column without samples stays blank."""
-    values = _column_values(values_by_second, scale, min if vertical.shows_minimum else max)
-    bottom = vertical.position(vertical.low)
-    top = vertical.position(max([vertical.high, *values.values()]))
+    worst = min if value_scale.shows_minimum else max
+    value_by_column = _worst_by_column(values_by_second, time_scale, worst)
+    stretched_scale = replace(value_scale, high=max([value_scale.high, *value_by_column.values()]))
 
-    level_count = len(glyphs.levels)
-    cells = [_BLANK] * scale.columns
-    for column, value in values.items():
-        share = (vertical.position(value) - bottom) / (top - bottom)
-        level = _clamp(int(share * level_count), level_count - 1)
-        cells[column] = (glyphs.levels[level], "cyan")
+    cells = [_BLANK] * time_scale.columns
+    for column, value in value_by_column.items():
+        level = stretched_scale.level(value, level_count=len(glyphs.levels))
+        cells[column] = Fragment(glyphs.levels[level], "cyan")
 
-    return merge_same_style(_with_future_marked(cells, scale, glyphs))
+    return merge_same_style(_with_future_marked(cells, time_scale, glyphs))
 
 
-def _column_values(
+def _worst_by_column(
     values_by_second: Mapping[int, float], scale: TimeScale, worst: Callable[[float, float], float]
 ) -> dict[int, float]:
     """Return the worst value within each column that has any. `worst` is `min` or `max`.
 
-    With 10 s in each column, `{0: 3, 5: 8, 20: 1}` and `max` give `{0: 8, 2: 1}`. In a short run,
-    one second can also cover several columns.
+    With 10 s in each column, `{0: 3, 5: 8, 20: 1}` and `max` give `{0: 8, 2: 1}`. Each value lasts
+    one second, which in a short run covers several columns.
     """
     columns_per_s = scale.columns / scale.duration_s
-    values: dict[int, float] = {}
+    worst_values: dict[int, float] = {}
 
-    # The loop avoids the scale's methods, because it covers the whole run for each redraw.
+    # Unlike `columns_between`, this skips seconds outside the scale. It is also faster, which
+    # matters because each redraw goes through the whole run.
     for second, value in values_by_second.items():
-        position = (second - scale.begin_s) * columns_per_s
-        first_column = max(int(position), 0)
-        last_column = min(int(position + columns_per_s - _EPSILON), scale.columns - 1)
+        start = (second - scale.begin_s) * columns_per_s
+        end = start + columns_per_s - _EPSILON
+        first_column = max(int(start), 0)
+        last_column = min(int(end), scale.columns - 1)
         for column in range(first_column, last_column + 1):
-            values[column] = worst(values.get(column, value), value)
-    return values
+            worst_values[column] = worst(worst_values.get(column, value), value)
+    return worst_values
 
 
-def merge_same_style(pieces: Sequence[StyledText]) -> list[StyledText]:
-    """Join adjacent texts of the same style, which makes drawing cheaper."""
-    merged = []
-    for style, neighbours in groupby(pieces, key=lambda piece: piece[1]):
-        merged.append(("".join(text for text, _ in neighbours), style))
-    return merged
-
-
-def _with_future_marked(
-    cells: list[StyledText], scale: TimeScale, glyphs: Glyphs
-) -> list[StyledText]:
+def _with_future_marked(cells: Line, scale: TimeScale, glyphs: Glyphs) -> Line:
     if scale.now_s >= scale.end_s:
         return cells
     past_columns = scale.column_at(scale.now_s) + 1
-    return cells[:past_columns] + [(glyphs.future, "dim")] * (scale.columns - past_columns)
+    return cells[:past_columns] + [Fragment(glyphs.future, "dim")] * (scale.columns - past_columns)
 
 
 def _clamp(index: int, highest: int) -> int:

@@ -2,8 +2,7 @@
 
 An *output* receives the run's events and the status of its *links*, the steps of the cascading
 failure. On a terminal, `TerminalOutput` redraws a picture of the run. In a pipe or a CI log,
-`PlainLineOutput` prints line by line. `lab run` wraps its output in a `LiveView`, so that an error
-of the display cannot end the run.
+`PlainLineOutput` prints line by line.
 """
 
 import contextlib
@@ -33,20 +32,53 @@ FREE_LINES_BELOW_VIEW = 2
 """These lines stay free for the run's own progress and the cursor."""
 
 
+@contextlib.contextmanager
+def live_view(console: Console) -> Iterator["GuardedOutput"]:
+    """Show the run of this process on `console` while the block runs.
+
+    The run calls `follow_run` once its folder has a history, and `observe` for each event.
+    """
+    # The abort key does the same as Ctrl-C: the run heals all faults, and stops.
+    keys = KeyHandler(on_abort=lambda: os.kill(os.getpid(), signal.SIGINT))
+    with (
+        open_output(RunTracker(), console, keys) as output,
+        contextlib.closing(GuardedOutput(output, console)) as view,
+    ):
+        yield view
+
+
+@contextlib.contextmanager
+def open_output(tracker: RunTracker, console: Console, keys: KeyHandler) -> Iterator["Output"]:
+    """Yield the output that suits the console. Only a console that can redraw reads keys."""
+    if not console.is_interactive:
+        yield PlainLineOutput(tracker, console)
+        return
+
+    output = TerminalOutput(tracker, console, keys)
+    display = Live(output, console=console, refresh_per_second=REFRESH_HZ)
+    with display, read_keys(keys, redraw=display.refresh):
+        try:
+            yield output
+        finally:
+            keys.note_run_ended()
+
+
 class TerminalOutput:
-    """Draws the picture of a run whenever Rich refreshes the terminal."""
+    """Draws the picture of a run whenever Rich refreshes the terminal.
+
+    The updates and the drawing come from different threads. `RunTracker` has the lock for that.
+    """
 
     def __init__(self, tracker: RunTracker, console: Console, keys: KeyHandler) -> None:
         self._tracker = tracker
         self._console = console
         self._keys = keys
-        # The run's time is the console's time since this moment. Each event corrects it.
-        self._run_start_on_console_s = console.get_time()
+        self._clock_offset_s = console.get_time()  # the console's time minus the run's time
         self._paused_state: RunState | None = None
 
     def observe(self, event: Event) -> None:
         self._tracker.observe(event)
-        self._run_start_on_console_s = self._console.get_time() - event.at_s
+        self._clock_offset_s = self._console.get_time() - event.at_s
 
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         self._tracker.update_links(links)
@@ -54,32 +86,37 @@ class TerminalOutput:
     def __rich__(self) -> RenderableType:
         """Draw the picture. This never raises, because Rich also calls it when the run prints."""
         try:
-            state = self._state_to_draw()
+            state = self._freeze_or_update_state()
             keys = self._keys
             return render_state(state, self._console, keys.bottom_line(), keys.help_entries())
         except Exception as error:  # noqa: BLE001  # An error must not reach the run.
             cause = f"{type(error).__name__}: {error}"
             return Text(f"error: the live view cannot be drawn ({cause}); the run continues")
 
-    def _state_to_draw(self) -> RunState:
+    def _freeze_or_update_state(self) -> RunState:
         """Return the run's present state, or the state from when the user paused the view."""
-        is_paused = self._keys.paused
-        if is_paused and self._paused_state:
-            return self._paused_state
+        if not self._keys.paused:
+            self._paused_state = None
+            return self._present_state()
 
-        state = self._tracker.snapshot(self._console.get_time() - self._run_start_on_console_s)
-        self._paused_state = state if is_paused else None
-        return state
+        if self._paused_state is None:  # The user has just paused.
+            self._paused_state = self._present_state()
+        return self._paused_state
+
+    def _present_state(self) -> RunState:
+        # The console's clock keeps the run's time moving between two events.
+        run_time_s = self._console.get_time() - self._clock_offset_s
+        return self._tracker.snapshot(run_time_s)
 
 
 Output = TerminalOutput | PlainLineOutput
 
 
-class LiveView:
+class GuardedOutput:
     """Passes a run's events to an output, together with the links from the monitor process.
 
-    If the output raises an exception, the view reports that once and shows nothing more, so that
-    the run can go on and heal its faults.
+    If the output raises an exception, this reports it once and shows nothing more, so that the run
+    can go on and heal its faults.
     """
 
     def __init__(self, output: Output, console: Console) -> None:
@@ -121,34 +158,6 @@ class LiveView:
                 self._console.print(message, markup=False)
 
 
-@contextlib.contextmanager
-def live_view(console: Console) -> Iterator[LiveView]:
-    """Show the run of this process on `console` while the block runs."""
-    # The abort key does the same as Ctrl-C: the run heals all faults, and stops.
-    keys = KeyHandler(on_abort=lambda: os.kill(os.getpid(), signal.SIGINT))
-    with (
-        open_output(RunTracker(), console, keys) as output,
-        contextlib.closing(LiveView(output, console)) as view,
-    ):
-        yield view
-
-
-@contextlib.contextmanager
-def open_output(tracker: RunTracker, console: Console, keys: KeyHandler) -> Iterator[Output]:
-    """Yield the output that suits the console. Only a console that can redraw reads keys."""
-    if not console.is_interactive:
-        yield PlainLineOutput(tracker, console)
-        return
-
-    output = TerminalOutput(tracker, console, keys)
-    display = Live(output, console=console, refresh_per_second=REFRESH_HZ)
-    with display, read_keys(keys, redraw=display.refresh):
-        try:
-            yield output
-        finally:
-            keys.note_run_ended()
-
-
 def render_state(
     state: RunState,
     console: Console,
@@ -164,7 +173,7 @@ def render_state(
         help_entries=help_entries,
     )
 
-    # The lines already fit. Given text instead of segments, Rich would mostly be measuring them.
+    # The lines already fit the terminal, and segments skip the slow measuring that `Text` gets.
     segments: list[Segment] = []
     for row, line in enumerate(lay_out_frame(state, canvas)):
         if row > 0:

@@ -30,11 +30,10 @@ REPLAY_JUDGING_CPU_SHARE = 0.05
 """Judging a replay gets more, so that links appear near their time even at 20 times the speed."""
 
 
-def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bool]) -> str:
-    """Show a run in progress, until it ends, its process is gone, or the user quits.
-
-    `alive` returns whether a process still writes the history. The result is a message that says
-    why the watching stopped.
+def follow_run(
+    run: Path, console: Console, clock: Clock, is_writer_alive: Callable[[], bool]
+) -> str:
+    """Show a run until it ends, its process is gone or the user quits, and return that reason.
 
     Raises:
         Refused: the history is missing or damaged.
@@ -46,11 +45,11 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
     with open_output(tracker, console, KeyHandler(on_quit=user_quit.set)) as output:
         feed = _JudgingFeed(output, clock, JUDGING_CPU_SHARE)
         while True:
-            was_alive = alive()  # Ask before reading, so that the last events are not missed.
+            was_alive = is_writer_alive()  # Ask first, so that the last events are not missed.
             new_events = history.read_new_events()
-            feed.forward(new_events)  # The output passes them on to `tracker`.
+            feed.forward(new_events)
 
-            if tracker.state.ended:
+            if feed.has_run_ended:
                 return f"the run has ended: {run}"
             if not was_alive and not new_events:
                 return _describe_killed_run(tracker.state)
@@ -60,7 +59,7 @@ def follow_run(run: Path, console: Console, clock: Clock, alive: Callable[[], bo
 
 
 def _describe_killed_run(state: RunState) -> str:
-    end_s = state.at_s - state.origin_s
+    end_s = state.at_s - state.origin_s  # counted from the start of the steady phase
     return f"the run was killed: its history ends at {end_s:.0f} s; heal its faults with: lab heal"
 
 
@@ -91,9 +90,12 @@ def print_state(
     events = HistoryTail.for_run(run).read_new_events()
     if at_s is None:
         cutoff_s = max((event.at_s for event in events), default=0.0)
+    elif from_steady:
+        steady_start_s = History(events).origin_s
+        cutoff_s = steady_start_s + at_s
     else:
-        cutoff_s = History(events).origin_s + at_s if from_steady else at_s
-        events = [event for event in events if event.at_s <= cutoff_s]
+        cutoff_s = at_s
+    events = [event for event in events if event.at_s <= cutoff_s]
 
     tracker = RunTracker()
     for event in events:
@@ -121,16 +123,19 @@ class _JudgingFeed:
         self._events: list[Event] = []
         self._judged_event_count = 0
         self._next_judging_s = clock.now_s()
+        self.has_run_ended = False
 
     def forward(self, new_events: Sequence[Event]) -> None:
         """Show the new events. Judge the links if that is due, or if the run has ended."""
         for event in new_events:
             self._output.observe(event)
+            if event.kind == "end":
+                self.has_run_ended = True
         self._events += new_events
 
         is_due = self._clock.now_s() >= self._next_judging_s
-        has_run_ended = any(event.kind == "end" for event in new_events)
-        if len(self._events) > self._judged_event_count and (is_due or has_run_ended):
+        has_unjudged_events = len(self._events) > self._judged_event_count
+        if has_unjudged_events and (is_due or self.has_run_ended):
             self._judge()
 
     def _judge(self) -> None:

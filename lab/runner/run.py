@@ -38,7 +38,7 @@ from lab.runner.wrap_up import wrap_up
 
 
 class RunView(Protocol):
-    """Shows the run on a terminal. `lab.live.view.LiveView` implements this protocol."""
+    """Shows the run on a terminal. `lab.live.view.GuardedOutput` implements this protocol."""
 
     def follow_run(self, folder: Path) -> None:
         """Start showing the run, whose folder now contains a history."""

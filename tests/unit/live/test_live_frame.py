@@ -7,9 +7,9 @@ from stories import LINK_STATUSES, RUN, STORY, event, phase, sample, snapshot_of
 
 from lab.checkers.links.table import LINKS
 from lab.history.history import Event
-from lab.live.frame import Canvas, describe_active_fault, lay_out_frame
+from lab.live.frame import Canvas, describe_open_fault, lay_out_frame
 from lab.live.strips import ASCII_GLYPHS, UNICODE_GLYPHS
-from lab.report.run.state import LinkStatus, OpenFault
+from lab.report.run.state import LinkStatus, OpenFault, RunState
 
 KEYS = "p: pause, a: abort, ?: help"
 ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]
@@ -163,9 +163,13 @@ def test_ended_run_shows_its_status() -> None:
 
 
 def test_overdue_heal_is_shown() -> None:
+    state = RunState(at_s=104.0)
     one = OpenFault("x", "injected", 100.0)
-    assert describe_active_fault(one, 104.0) == "x injected, heal due 4 s ago (watchdog at +130 s)"
-    assert describe_active_fault(OpenFault("x", "open", None), 104.0) == "x open"
+    assert describe_open_fault(one, state) == [
+        "x injected",
+        "heal due 4 s ago (watchdog at +130 s)",
+    ]
+    assert describe_open_fault(OpenFault("x", "open", None), state) == ["x open"]
 
 
 def test_help_names_the_moment_from_which_the_times_of_links_count() -> None:

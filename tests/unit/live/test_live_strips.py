@@ -2,12 +2,12 @@
 
 import pytest
 
+from lab.live.fragments import Line
 from lab.live.strips import (
     ASCII_GLYPHS,
     UNICODE_GLYPHS,
     Glyphs,
     SparklineScale,
-    StyledText,
     TimeScale,
     node_strip,
     phase_ruler,
@@ -18,7 +18,7 @@ TEN = TimeScale(0, 100, 100, 10)
 PLAIN = SparklineScale(0.0, 1.0)
 
 
-def text(pieces: list[StyledText]) -> str:
+def text(pieces: Line) -> str:
     return "".join(piece for piece, _ in pieces)
 
 
