@@ -67,10 +67,10 @@ class KeyHandler:
         self._has_keyboard = True
 
     def note_run_ended(self) -> None:
+        """Close any dialog and end the pause, so that the last frame shows the final state."""
         self._has_run_ended = True
+        self._dialog = _Dialog.NONE
         self.paused = False
-        if self._dialog is _Dialog.HELP:
-            self._dialog = _Dialog.NONE
 
     def press(self, key: str) -> None:
         """Handle one key press. While a question or the help is shown, any key closes it."""

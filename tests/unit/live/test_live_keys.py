@@ -45,3 +45,10 @@ def test_without_a_keyboard_and_after_the_run_no_key_is_offered(keys: KeyHandler
     keys.press("p")
     keys.note_run_ended()
     assert (keys.bottom_line(), keys.paused) == ("", False)
+
+
+def test_the_end_of_the_run_withdraws_the_abort_question(keys, called):
+    keys.press("a")
+    keys.note_run_ended()
+    keys.press("y")
+    assert called == []
