@@ -58,8 +58,9 @@ def format_member_counts(state: RunState) -> str:
 
 
 def format_short_member_count(state: RunState) -> str:
-    """Return only the first count, such as "44"."""
-    return format_member_counts(state).split(" ")[0]
+    """Return only the number of members that are alive, such as "44"."""
+    alive = state.values.get(("members_alive", "pool"))
+    return UNKNOWN if alive is None else f"{alive:.0f}"
 
 
 def format_pod_counts(

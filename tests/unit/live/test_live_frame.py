@@ -195,3 +195,9 @@ def test_an_expected_link_stands_out_from_one_that_is_not() -> None:
         snapshot_of([RUN, phase(1, "steady")], 2, LINK_STATUSES[2:]), Canvas(79, 22, UNICODE_GLYPHS)
     )[-1]
     assert [style for text, style in line if "NotReady" in text or "no calm" in text] == ["", "dim"]
+
+
+def test_a_narrow_frame_does_not_show_failed_members_as_alive():
+    state = RunState(values={("members_failed", "pool"): 9})
+    frame = lay_out_frame(state, Canvas(39, 22, UNICODE_GLYPHS))
+    assert "members ?" in ["".join(text for text, _ in line) for line in frame]
