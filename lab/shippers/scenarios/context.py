@@ -104,13 +104,15 @@ class ScenarioContext:
         self._pods_taken += count
         return self.pods[first : first + count]
 
-    def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
-        """Begin an outage in place of the present one. The step must then call `prove_outage`."""
+    def begin_outage(
+        self, label: str, faults: Sequence[Fault], prove: Callable[[], Proofs]
+    ) -> None:
+        """Begin an outage in place of the present one.
+
+        `prove` is called just before the outage ends, which may be in a later step.
+        """
         self.end_outage()
         self.observer.begin_outage(label, faults)
-
-    def prove_outage(self, prove: Callable[[], Proofs]) -> None:
-        """Have `prove` called just before the present outage ends, which may be in a later step."""
         self._prove_outage = prove
 
     def end_outage(self) -> None:

@@ -4,7 +4,6 @@ The pod writes numbered *heartbeat* lines all the time. An outage is proven if n
 after the start has arrived. It lasts through later steps, so that is only checked when it ends.
 """
 
-from functools import partial
 from typing import ClassVar
 
 from pydantic import Field
@@ -42,9 +41,12 @@ class _BlockPackets(OutageStep):
             ports=list(IPTABLES_PORT_RANGES),
             refuses=self.refuses,
         )
-        context.begin_outage(self.label, [fault])
-        last_heartbeat = latest_written_heartbeat(context)
-        context.prove_outage(partial(self._prove, context, begun_s, last_heartbeat))
+
+        def prove() -> Proofs:
+            return self._prove(context, begun_s, last_heartbeat)
+
+        context.begin_outage(self.label, [fault], prove)
+        last_heartbeat = latest_written_heartbeat(context)  # Read this once the fault has effect.
 
         context.keep_writing()
         yield from context.sleep(self.seconds)

@@ -61,8 +61,8 @@ class RejectRequestsStep(OutageStep):
     def run(self, context: ScenarioContext) -> Running:
         rejections = RejectionCounter(context, self.reason)
         faults = [server.reject(context.node, self.reason) for server in rejecting_servers(context)]
-        context.begin_outage(_LABELS.get(self.reason, f"Status {self.reason}"), faults)
-        context.prove_outage(lambda: self._prove(rejections))
+        label = _LABELS.get(self.reason, f"Status {self.reason}")
+        context.begin_outage(label, faults, prove=lambda: self._prove(rejections))
 
         context.keep_writing()
         yield from context.sleep(self.seconds)

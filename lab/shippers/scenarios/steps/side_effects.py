@@ -73,7 +73,7 @@ class RefuseOneOutput(OutageStep):
         if not refused:
             return proofs
 
-        context.begin_outage("One output refused", [_refusal(context, refused)])
+        context.begin_outage("One output refused", [_refusal(context, refused)], lambda: proofs)
         last_before_outage = latest_written_heartbeat(context)
         _start_other_pods(context, self.extra_pods)
 
@@ -88,7 +88,6 @@ class RefuseOneOutput(OutageStep):
             is_cut = latest.pop(dead) <= last_before_outage
             blocked = [output for output in latest if latest[output] <= earlier[name][output]]
             proofs[name] = _prove_dead_output(dead, blocked, is_cut=is_cut)
-        context.prove_outage(lambda: proofs)
         return None
 
 

@@ -3,7 +3,7 @@
 import json
 from dataclasses import replace
 from types import SimpleNamespace
-from unittest.mock import Mock
+from unittest.mock import Mock, call
 
 import fake_shipper_lab
 import pytest
@@ -197,3 +197,14 @@ def test_busy_node_waits_long_for_the_others_only_if_the_deciding_shipper_has_lo
     slow = judged.scorecard.shippers[1].scenarios[0]
     assert (cells(judged)["busy-node"].partition(",")[0], slow.outcome) == expected
     assert "40 pods wrote" in slow.evidence
+
+
+def test_users_step_passes_the_proof_of_its_outage_to_begin_outage():
+    observer, proof = Mock(), Proof(happened=True, evidence="Nothing arrived.")
+    context = ScenarioContext(Mock(), FakeClock(), "one", ["app"], observer)
+
+    context.begin_outage("Away", [], prove=lambda: proof)
+    assert observer.mock_calls == [call.begin_outage("Away", [])]
+
+    context.end_outage()
+    assert observer.mock_calls[1:] == [call.add_proof(proof), call.end_outage()]
