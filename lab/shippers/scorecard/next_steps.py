@@ -24,8 +24,7 @@ def next_steps(
 
     commands = list(shippers_by_command)
     if not verbose:
-        # A command whose input file is missing would fail on this machine.
-        runnable = [command for command in commands if not _names_missing_file(command)]
+        runnable = [command for command in commands if not _input_is_missing(command)]
         commands = runnable[:FIX_COMMANDS_MAX]
 
     steps = []
@@ -37,9 +36,12 @@ def next_steps(
     return [*steps, (open_report, "read the counts, the advice and the charts")]
 
 
-def _names_missing_file(command: str) -> bool:
-    """Return whether the input of `lab shipper fix INPUT ...` is a path that does not exist."""
-    source = shlex.split(command)[3]
+def _input_is_missing(command: str) -> bool:
+    """Return whether `lab shipper fix INPUT ...` has no input, or a path that does not exist."""
+    try:
+        _lab, _shipper, _fix, source, *_options = shlex.split(command)
+    except ValueError:  # The command is from a history, which may be damaged.
+        return True
 
     # The names of charts and stock shippers have no suffix.
     has_suffix = bool(Path(source).suffix) and "://" not in source

@@ -6,6 +6,7 @@ import pytest
 
 from lab.shippers.results import PlannedAdvice, PlannedShipper
 from lab.shippers.scorecard.judge import judge_shipper_test
+from lab.shippers.scorecard.next_steps import next_steps
 from lab.shippers.scorecard.stored import judge_folder
 from lab.shippers.scorecard.wording import summarize
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
@@ -219,3 +220,13 @@ def test_scenario_that_does_not_apply_is_skipped_and_an_unread_config_gets_no_ad
     ).scorecard
     assert [one.outcome for one in card.shippers[0].scenarios] == ["passed", "accepted", "skipped"]
     assert (card.exit_code, card.shippers[0].advice) == (0, [])
+
+
+@pytest.mark.parametrize("command", ["", "lab", "lab shipper fix 'open quote"])
+def test_damaged_stored_fix_command_is_not_suggested(tmp_path, command):
+    advice = FLUENT_BIT.advice.model_copy(update={"command": command})
+    shipper = FLUENT_BIT.model_copy(update={"advice": advice})
+    judged = judge_folder(store(tmp_path, {"outage": [outcome(lost=5)]}, shippers=[shipper]))
+
+    steps = next_steps(judged.test.plan, judged.scorecard, tmp_path, verbose=False)
+    assert [suggested for suggested, _ in steps] == [f"lab report {tmp_path} --open"]
