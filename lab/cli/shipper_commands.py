@@ -181,7 +181,7 @@ def _print_scenarios(console: LabConsole) -> None:
     rows = [("SCENARIO", "SECONDS", "RUNS FROM", "WHAT HAPPENS")]
     for scenario in SCENARIOS:
         seconds = f"{scenario.duration_s:>7.0f}"
-        rows.append((scenario.name, seconds, scenario.selection, f"{scenario.title}."))
+        rows.append((scenario.name, seconds, scenario.tier, f"{scenario.title}."))
 
     # Each scenario keeps one line, so long rows are cut instead of wrapped.
     lines = screen.table(rows, "", sys.maxsize)

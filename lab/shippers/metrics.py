@@ -23,12 +23,11 @@ class ProgramMetrics:
     """Describes the metrics of one program.
 
     Args:
-        path: the path of the program's metrics endpoint.
         losses: the counters that rise when the program knows that it has dropped lines.
         warnings: the metrics that rise when the program cannot deliver, before or without a loss.
         is_json: whether the endpoint has nested JSON, in which a name is a dotted path, instead of
             Prometheus' text format.
-        always_present: a metric that shows that the endpoint works, if the others appear only when
+        liveness_metric: a metric that shows that the endpoint works, if the others appear only when
             they first rise.
     """
 
@@ -36,7 +35,7 @@ class ProgramMetrics:
     losses: tuple[str, ...]
     warnings: tuple[str, ...]
     is_json: bool = False
-    always_present: str = ""
+    liveness_metric: str = ""
 
 
 METRICS: Mapping[str, ProgramMetrics] = {
@@ -72,7 +71,7 @@ METRICS: Mapping[str, ProgramMetrics] = {
         path="/metrics",
         losses=("vector_component_discarded_events_total", "vector_buffer_discarded_events_total"),
         warnings=("vector_component_errors_total",),
-        always_present="vector_build_info",
+        liveness_metric="vector_build_info",
     ),
     "fluentd": ProgramMetrics(
         path="/metrics",
@@ -101,8 +100,8 @@ def parse_metrics(program: str, text: str) -> dict[str, float]:
     names = (*metrics.losses, *metrics.warnings)
 
     values: dict[str, float] = {}
-    if metrics.always_present and metrics.always_present in text:
-        # Without these zeros, the first scrape after a loss would be taken for the state before it.
+    if metrics.liveness_metric and metrics.liveness_metric in text:
+        # A rise is measured from the first scrape that has values, so these must start at zero.
         values = dict.fromkeys(names, 0.0)
 
     read_samples = _read_json if metrics.is_json else _read_prometheus_text

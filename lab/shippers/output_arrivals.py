@@ -34,19 +34,20 @@ class ShipperArrivals:
         return len(self.delivering) == len(self.by_output)
 
     @property
-    def counted(self) -> list[Output]:
+    def required_outputs(self) -> list[Output]:
         """Return the outputs that must deliver every line.
 
-        These are the outputs that deliver, and those to which the config routes the same lines.
-        Any other output is assumed to serve other pods. If none delivers, all are returned.
+        These are the outputs that deliver, and those with the same *route*, which is the config's
+        rule for the lines that an output gets, such as `kube.*`. Any other output is assumed to
+        serve other pods. If none delivers, all are returned.
         """
         delivering = self.delivering
         if not delivering:
             return list(self.by_output)
 
         routes = {EVERY_LINE} | {output.route for output in delivering if output.route}
-        counted = {*delivering, *(output for output in self.by_output if output.route in routes)}
-        return [output for output in self.by_output if output in counted]
+        same_route = [output for output in self.by_output if output.route in routes]
+        return [output for output in self.by_output if output in (*delivering, *same_route)]
 
     def highest_number(self, stream: str) -> int:
         """Return the highest sequence number of the slowest delivering output, or 0."""
@@ -60,32 +61,36 @@ class ShipperArrivals:
         """
         streams = [*pods, *(pod + HEARTBEAT_SUFFIX for pod in pods)]
         for lines in self.by_output.values():
-            if lines.senders is None:
-                # Kafka does not store the sender, so the duplicates must show it.
-                duplicates = _duplicates_per_line(lines, streams)
-                if duplicates >= FOREIGN_DUPLICATES_MIN:
-                    return (
-                        f"Each line arrived about {duplicates + 1:.0f} times, "
-                        "so other nodes probably send this node's lines too"
-                    )
+            if lines.senders is None:  # Kafka does not store the sender.
+                description = _describe_copies(lines, streams)
             else:
                 senders = {sender for stream in streams for sender in lines.senders.get(stream, ())}
-                other_nodes = sorted(senders - {node})
-                if other_nodes:
-                    return f"Lines of this node's pods were sent from {join_with_and(other_nodes)}"
+                description = _describe_other_nodes(sorted(senders - {node}))
+            if description:
+                return description
         return ""
 
 
-def _duplicates_per_line(lines: LineArrivals, streams: Sequence[str]) -> float:
+def _describe_copies(lines: LineArrivals, streams: Sequence[str]) -> str:
     distinct = sum(lines.distinct[stream] for stream in streams)
     repeated = sum(lines.repeated[stream] for stream in streams)
-    return repeated / distinct if distinct else 0.0
+    duplicates_per_line = repeated / distinct if distinct else 0.0
+    if duplicates_per_line < FOREIGN_DUPLICATES_MIN:
+        return ""
+    return (
+        f"Each line arrived about {duplicates_per_line + 1:.0f} times, "
+        "so other nodes probably send this node's lines too"
+    )
+
+
+def _describe_other_nodes(nodes: list[str]) -> str:
+    return f"Lines of this node's pods were sent from {join_with_and(nodes)}" if nodes else ""
 
 
 def arrivals_by_shipper(destinations: Sequence[Destination]) -> dict[str, ShipperArrivals]:
     """Return the lines of each shipper, by name, over all destinations."""
-    by_shipper: dict[str, ShipperArrivals] = {}
+    merged: dict[str, dict[Output, LineArrivals]] = {}
     for destination in destinations:
         for name, by_output in destination.arrivals.items():
-            by_shipper.setdefault(name, ShipperArrivals({})).by_output.update(by_output)
-    return by_shipper
+            merged.setdefault(name, {}).update(by_output)
+    return {name: ShipperArrivals(by_output) for name, by_output in merged.items()}

@@ -45,18 +45,8 @@ LOGS_REMOVED = (
     "The lab removes a deleted pod's log after 2 s, "
     "while the kubelet can leave it for up to a minute."
 )
-_TRAITS_WITHOUT_STEPS: Mapping[str, dict[str, Any]] = {
-    "short-lived-pods": {"worst_case": LOGS_REMOVED, "needs_speed": True},
-    "deleted-pods": {"worst_case": LOGS_REMOVED},
-    "backlog": {
-        "worst_case": (
-            "The lab rotates the log every 20 s. "
-            "At this rate, a file of the default 10 MiB would last about 100 s."
-        ),
-        "needs_speed": True,
-    },
-}
-"""Older histories store no steps. Their scenarios get these fields of `PlannedScenario` by name."""
+"""This is the `PlannedScenario.worst_case` of the scenarios that delete pods."""
+NOT_RUN_ROUND = 0
 
 
 class _Stored(BaseModel):
@@ -68,7 +58,7 @@ class _Stored(BaseModel):
 class PlannedFix(_Stored):
     """Describes a `lab.shippers.fixes.edits.Fix` without secrets.
 
-    `lines` has the fix's edits as text, and is empty if no setting helps.
+    `choices` has the drawbacks that need `--allow`, and `lines` the edits as text, if any help.
     """
 
     name: str
@@ -90,10 +80,18 @@ class PlannedAdvice(_Stored):
 
 
 class PlannedShipper(_Stored):
-    """Describes a deployment without its secrets. Most fields are as in `Deployment`.
+    """Describes a deployment without its secrets. See also `lab.logs.deployment.Deployment`.
 
     Args:
         source: the input as the user named it.
+        kind: the kind of input, such as a chart or a config.
+        digest: a hash of the input's files.
+        topics: the patterns of the Kafka topics that the shipper writes to.
+        flush_s: the longest time for which the config holds a line back.
+        filters: a sentence for each setting that drops lines on purpose.
+        substitutions: what the lab supplies or changes.
+        left_out: the objects that are not installed.
+        untested: the parts of the config about which the test says nothing.
         servers: a description of each of the lab's servers that the shipper writes to.
         not_applicable: why a scenario does not apply, by the scenario's name.
         advice: the fixes, or None if the lab has not looked for any.
@@ -120,14 +118,26 @@ class PlannedShipper(_Stored):
     applied_fixes: tuple[str, ...] = ()
 
 
+_LEGACY_SCENARIO_FIELDS: Mapping[str, dict[str, Any]] = {
+    "short-lived-pods": {"worst_case": LOGS_REMOVED, "needs_speed": True},
+    "deleted-pods": {"worst_case": LOGS_REMOVED},
+    "backlog": {
+        "worst_case": (
+            "The lab rotates the log every 20 s. "
+            "At this rate, a file of the default 10 MiB would last about 100 s."
+        ),
+        "needs_speed": True,
+    },
+}
+"""Older histories store no steps, so their scenarios get these fields by name."""
+
+
 class PlannedScenario(_Stored):
     """Describes a scenario of the plan.
 
     Args:
-        name: the scenario's name in results.
         title: a sentence without a full stop.
-        round: the number of the scenario's round, or 0 if it applies to no shipper.
-        steps: the names of the steps.
+        round: the number of the scenario's round, or `NOT_RUN_ROUND` if it applies to no shipper.
         worst_case: how the lab makes the scenario harder than it usually is.
         needs_speed: whether a machine without spare CPU can cause a loss in the scenario.
         copy_of: the scenario that runs on all nodes, if this is one node's copy.
@@ -143,15 +153,20 @@ class PlannedScenario(_Stored):
 
     @model_validator(mode="before")
     @classmethod
-    def _add_traits_if_no_steps(cls, fields: Any) -> Any:
+    def _add_legacy_fields(cls, fields: Any) -> Any:
         if isinstance(fields, dict) and "steps" not in fields:
-            return _TRAITS_WITHOUT_STEPS.get(str(fields.get("name")), {}) | fields
+            return _LEGACY_SCENARIO_FIELDS.get(str(fields.get("name")), {}) | fields
         return fields
 
     @property
-    def original(self) -> str:
+    def base_name(self) -> str:
         """Return the scenario's name without a node's suffix: `outage` for `outage-node1`."""
         return self.copy_of or self.name
+
+    @property
+    def original(self) -> str:
+        """Return `base_name`, under the name that users of `lab.api` know."""
+        return self.base_name
 
 
 class CostLimits(_Stored):
@@ -167,10 +182,8 @@ class Plan(_Stored):
 
     Args:
         accepted: the names of the scenarios whose losses the user accepts.
-        duplicates_max: the limit on the duplicates in each scenario.
         untried: the names of the built-in scenarios that apply but were not selected.
         writers: a description of the pods that write the lines.
-        command: the command that repeats the test.
     """
 
     shippers: tuple[PlannedShipper, ...]
@@ -252,21 +265,22 @@ class Count(_Stored):
 
     The sum is: written = whole + cut + filtered + lost + never_arrived + excused.
 
+    For example, if the lines 1, 2 and 5 of 7 arrive, then 3 and 4 are `lost`, and 6 and 7 have
+    `never_arrived`, unless the shipper has already delivered lines that were written after them.
+
     Args:
-        written: lines that the scenario's pods wrote.
         whole: lines that arrived complete.
         cut: lines of which only a part arrived.
-        filtered: lines that the config drops on purpose, estimated from a sampler's share in the
-            control or from a limit on the rate.
-        lost: missing lines that the shipper has passed: later ones arrived, or their pod is gone.
-        never_arrived: missing lines after the last one that arrived.
-        excused: missing or cut lines that the destination always rejects. No shipper can deliver
-            them whole.
+        filtered: lines that the config drops on purpose. This is an estimate from its rate limit,
+            or from the share that it drops in the scenario without a fault.
+        lost: lines that the shipper has skipped: later ones arrived, or their pod is gone.
+        never_arrived: lines that the shipper has not reached.
+        excused: lines that the destination always rejects, so no shipper can deliver them whole.
         duplicates: additional copies, which are not part of the sum.
         stuck: the shipper has stopped sending, although the pod still writes.
         still_arriving: lines were still coming when the wait ended, so missing ones may be late.
         joined: lines that arrived appended to another line. They also count as whole or cut.
-        longest_gap: the most lines in a row that are missing or filtered, of the pod that stays.
+        longest_gap: the most lines in a row that did not arrive, of the scenario's first pod.
         lines_before_gap: the lines that this pod wrote before that gap.
     """
 
@@ -291,7 +305,6 @@ class Count(_Stored):
 
     @property
     def is_incomplete(self) -> bool:
-        """Return whether lines are missing, or the shipper has stopped sending."""
         return bool(self.missing or self.stuck)
 
     @property
@@ -322,7 +335,6 @@ class Proof(_Stored):
     """Records whether a scenario really happened to a shipper, and what the lab observed.
 
     Args:
-        happened: whether the scenario happened.
         evidence: a sentence with the observation, or if `applies` is false, a clause that says why.
         applies: false if the run itself showed that the scenario does not apply to the shipper.
         harm: what the shipper did wrong, apart from losing lines.
@@ -337,7 +349,7 @@ class Proof(_Stored):
 
     @classmethod
     def of_steps(cls, proofs: Sequence["Proof"]) -> "Proof":
-        """Merge the proofs of a scenario's steps. It has happened if each applicable step has."""
+        """Merge the proofs of a scenario's steps. It has happened unless one of them says no."""
         applicable = [proof for proof in proofs if proof.applies]
         if proofs and not applicable:
             return proofs[0]
@@ -359,12 +371,10 @@ class ShipperOutcome(_Stored):
         count: where the lines went. With several outputs, this is the count of the worst.
         proof: whether the scenario happened to this shipper. If not, the count proves nothing.
         restarts: restarts of the shipper's container that the scenario did not cause.
-        oom_killed: the container was killed for exceeding its memory limit.
         log_tail: the end of the shipper's log, without secrets, if lines are missing.
         outputs: the count of each output by its topics, if the config has several.
         silent_outputs: the outputs that got no line and are not counted, because the config may
             mean them for other pods.
-        cost: the memory, disk and CPU that the shipper has used.
         longer_pause_s: the config's longest pause between retries, if the lab waited less, or 0.
     """
 
@@ -387,15 +397,10 @@ class ScenarioResult(_Stored):
     """Holds the final result of a scenario.
 
     Args:
-        at_s: when the lines were counted.
-        scenario: the scenario's name.
-        node: the node that the scenario ran on.
         began_s: when the first line was written.
-        waited_s: how long the lab waited for late lines.
         saturation: a sentence that says that the machine had no CPU to spare, or empty.
         steps_had_spare_cpu: the machine is known to have had CPU to spare while the logs were
             written, rotated and deleted.
-        shippers: the outcome of each shipper, by name.
     """
 
     at_s: float
@@ -413,7 +418,6 @@ class ShipperTest:
     """Holds a finished or growing shipper test.
 
     Args:
-        plan: the shippers and scenarios.
         status: `running` until the history has an end, so also for a killed test.
         reason: why it was aborted or interrupted.
         stage: what the test does at the moment, or did last.
@@ -422,7 +426,6 @@ class ShipperTest:
         marks: the faults, in order of time. A period that has not ended has no `until_s`.
         results: the result of each scenario that has been counted, by name.
         scrapes: the successful scrapes of the shippers' own metrics, in order of time.
-        exploration: what `--explore` has found.
     """
 
     plan: Plan

@@ -2,10 +2,9 @@
 
 The *testbed* runs the *writers*, which are pods that write numbered lines as their current `Order`
 says. It also restarts and observes the shippers. Scenarios reach the cluster through it, so tests
-can replace it with a fake. Each writer keeps its number of written lines in a file, its *tally*.
+can replace it with a fake. Each writer keeps its number of written lines in a counter file.
 """
 
-import contextlib
 import json
 import shlex
 from collections.abc import Mapping, Sequence
@@ -49,15 +48,16 @@ _retry_if_unavailable = retry(
 class Order:
     """Tells a writer what to write.
 
+    For example, `Order(50, sizes={7: 20_000})` gives 50 lines a second, and line 7 has 20 KB.
+
     Args:
-        lines_per_s: the rate of the counted lines.
         heartbeats_per_s: the rate of the lines that only show whether the shipper still sends.
-        sizes: the bytes of single lines, by their numbers.
+        sizes: the length in bytes of a line's text, by line number.
         lines_max: the number of the writer's last line, or 0 for no limit.
-        text_bytes: the bytes of the other lines' texts, in turn.
+        text_bytes: the lengths that the texts of all other lines cycle through.
         crash_after: the number of the line after which the writer exits with an error, or 0.
-        status: the value of a further field in each line.
-        texts: the texts of single lines, by their numbers.
+        status: the value of the JSON field `status` in each line, or None to leave it out.
+        texts: the text of a line, by line number.
     """
 
     lines_per_s: float = 0.0
@@ -72,10 +72,14 @@ class Order:
 
 @dataclass(frozen=True, slots=True)
 class WriterPod:
-    """Describes a pod that writes lines. `uid` is empty if it does not exist."""
+    """Holds the state of one writer's pod. `WriterPods`, in contrast, has the settings of all."""
 
     uid: str = ""
     restarts: int = 0
+
+    @property
+    def exists(self) -> bool:
+        return bool(self.uid)
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,9 +97,7 @@ class Testbed:
     The methods raise `LabError` if the cluster does not answer.
 
     Attributes:
-        deployments: the installed shippers, by name.
         writers: the namespace, labels and annotations of the pods that write lines.
-        destinations: the servers to which the shippers write.
         arrivals: the lines that have arrived from each shipper, by name.
     """
 
@@ -124,7 +126,7 @@ class Testbed:
     # These methods concern the pods that write lines.
 
     def install_writer_script(self) -> None:
-        """Store the writers' program in the ConfigMap that owns them, and delete old tallies."""
+        """Store the writers' program in the ConfigMap that owns them, and delete old counters."""
         self._cluster.nodes.delete_counters()
 
         created = self._kube.create(f"{self._namespace_path}/configmaps", script_config_map())
@@ -140,7 +142,6 @@ class Testbed:
 
     @_retry_if_unavailable
     def order(self, node: str, pod: str, order: Order) -> None:
-        """Tell a pod what to write from now on."""
         self._cluster.nodes.write(node, f"{ORDERS_FOLDER}/{pod}", json.dumps(asdict(order)))
 
     @_retry_if_unavailable
@@ -182,7 +183,7 @@ class Testbed:
     def shipper_pods(
         self, node: str, age_s_max: float = PODS_CACHE_S
     ) -> dict[str, list[ShipperPod]]:
-        """Return the pods of each shipper on a node, oldest first: two or none during an update."""
+        """Return each shipper's pods on a node, oldest first. An update may leave two, or none."""
         now_s = self._cluster.clock.now_s()
         if node not in self._pod_lists or now_s - self._pod_lists[node].at_s >= age_s_max:
             self._pod_lists[node] = _PodList(now_s, self._list_pods(node))
@@ -191,7 +192,6 @@ class Testbed:
         return {name: pods_of(deployment, pods) for name, deployment in self.deployments.items()}
 
     def shippers_are_ready(self, node: str) -> bool:
-        """Return whether each shipper has one pod on the node, which is ready."""
         return all(len(pods) == 1 and pods[0].ready for pods in self.shipper_pods(node).values())
 
     def surges(self, name: str) -> bool:
@@ -211,14 +211,16 @@ class Testbed:
 
     @_retry_if_unavailable
     def update_shipper(self, name: str, pod: ShipperPod) -> None:
+        """Replace one pod as a rolling update would, without touching the other nodes."""
         if self.surges(name):
-            # The controller then starts a new pod next to the one that looks outdated.
+            # These labels tell the controller a pod's revision. It now starts a second pod.
             outdated = {"controller-revision-hash": "outdated", "pod-template-generation": None}
             self._kube.merge(self._pod_path(name, pod), {"metadata": {"labels": outdated}})
         else:
             self._kube.delete(self._pod_path(name, pod))
 
     def kill_shippers(self, node: str) -> None:
+        """Send SIGKILL to the shippers on a node. Their pods and their state remain."""
         self._cluster.nodes.kill_shippers([node])
 
     def discard_shippers(self, node: str) -> set[str]:
@@ -241,16 +243,11 @@ class Testbed:
         if port is None or path is None or not pod.has_started:
             return {}
 
-        with contextlib.suppress(LabError):
-            proxy_path = f"{self._pod_path(name, pod)}:{port}/proxy{path}"
-            text = self._kube.text(proxy_path, timeout_s=SCRAPE_TIMEOUT_S)
-            return parse_metrics(deployment.program, text)
-
-        # Filebeat and the Collector listen only on the pod's loopback address by default.
-        with contextlib.suppress(LabError):
-            script = _curl_in_pod_script(pod, f"http://localhost:{port}{path}")
-            return parse_metrics(deployment.program, self._cluster.nodes.shell(node, script))
-        return {}
+        try:
+            text = self._fetch_metrics(name, node, pod, port, path)
+        except LabError:
+            return {}
+        return parse_metrics(deployment.program, text)
 
     def usage(self, node: str) -> dict[str, ContainerUsage]:
         """Return the usage of each shipper's oldest running container on a node."""
@@ -261,7 +258,6 @@ class Testbed:
         return self._usage_of(node, self.shipper_pods(node))
 
     def disk_bytes(self, node: str) -> dict[str, int]:
-        """Return how many bytes each shipper has stored on a node."""
         pods = self.shipper_pods(node)
         script = "\n".join(
             _disk_script(deployment, pods[name]) for name, deployment in self.deployments.items()
@@ -281,6 +277,16 @@ class Testbed:
             key=lambda lines: (bool(lines.first_rejection), len(lines.unreadable)),
         )
         return nothing_delivered_error(self._kube, self.deployments[name], arrivals, waited_s)
+
+    def _fetch_metrics(self, name: str, node: str, pod: ShipperPod, port: int, path: str) -> str:
+        """Fetch the metrics through the API server's proxy, or else from inside the pod."""
+        try:
+            proxy_path = f"{self._pod_path(name, pod)}:{port}/proxy{path}"
+            return self._kube.text(proxy_path, timeout_s=SCRAPE_TIMEOUT_S)
+        except LabError:
+            # Filebeat and the Collector listen only on the pod's loopback address by default.
+            script = _curl_in_pod_script(pod, f"http://localhost:{port}{path}")
+            return self._cluster.nodes.shell(node, script)
 
     def _usage_of(
         self, node: str, pods_by_shipper: Mapping[str, Sequence[ShipperPod]]
@@ -336,8 +342,7 @@ class _PodList:
 
 
 def _curl_in_pod_script(pod: ShipperPod, url: str) -> str:
-    """Return a script for the node that fetches a URL in the pod's network namespace."""
-    # The container's id is part of the cgroup of each of its processes.
+    # The container's id is in /proc/PID/cgroup for each of its processes. `cut` keeps the PID.
     container_id = shlex.quote(pod.container_id)
     process_id = f"$(grep -ls {container_id} /proc/[0-9]*/cgroup | head -n 1 | cut -d/ -f3)"
     curl = f"curl --silent --noproxy '*' --max-time {SCRAPE_TIMEOUT_S:g} {shlex.quote(url)}"
@@ -350,10 +355,11 @@ def _disk_script(deployment: Deployment, pods: Sequence[ShipperPod]) -> str:
     paths = ["*".join(map(shlex.quote, path.split("*"))) for path in deployment.state_paths]
     for pod in pods:
         volumes = f"/var/lib/kubelet/pods/{shlex.quote(pod.uid)}/volumes/kubernetes.io~empty-dir"
-        # What a container writes to its root file system is in the overlay's upper folder.
+        # What a container writes to its root file system is in the overlay's upper folder:
+        #   overlay /run/.../CONTAINER_ID/rootfs overlay rw,lowerdir=...,upperdir=FOLDER,...
         rootfs = shlex.quote(f"/{pod.container_id}/rootfs ")
         layer = f"$(grep -F {rootfs} /proc/mounts | grep -o 'upperdir=[^,]*' | cut -d= -f2)"
         paths += [volumes, layer]
 
-    # The last line of du has the total. Without any path, it would measure the current folder.
+    # The last line of du has the total. /dev/null keeps it from measuring "." if there is no path.
     return f"{{ du -skc /dev/null {' '.join(paths)} 2>/dev/null || true; }} | tail -n 1 | cut -f 1"

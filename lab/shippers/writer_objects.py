@@ -13,6 +13,8 @@ from lab.logs.writer_pods import CONTAINER_NAME, OWNER_KIND, WORKLOAD_NAME, Writ
 
 _TALLY_FOLDER = "/var/lib/cascade-lab/tally"
 _SCRIPT_FOLDER = "/etc/line-writer"
+_WRITER_IMAGE = SHIPPERS[DEFAULT_SHIPPER].image
+"""The lab's own workload image has Python, and is already on every node."""
 
 
 def script_config_map() -> Object:
@@ -26,8 +28,8 @@ def script_config_map() -> Object:
     }
 
 
-def writer_manifest(node: str, pod: str, writers: WriterPods, owner_uid: str) -> Object:
-    """Return a writer's pod, whose log has the same path as that of a workload pod."""
+def writer_manifest(node: str, pod_name: str, writers: WriterPods, owner_uid: str) -> Object:
+    """Return a writer's pod. Its container and its owner are named like those of a workload pod."""
     owner = {
         "apiVersion": "v1",
         "kind": OWNER_KIND,
@@ -36,7 +38,7 @@ def writer_manifest(node: str, pod: str, writers: WriterPods, owner_uid: str) ->
         "controller": True,
     }
     metadata = {
-        "name": pod,
+        "name": pod_name,
         "labels": {**writers.all_labels, WRITER_LABEL: WRITER_NAME},
         "annotations": dict(writers.annotations),
         "ownerReferences": [owner],
@@ -51,9 +53,9 @@ def writer_manifest(node: str, pod: str, writers: WriterPods, owner_uid: str) ->
     script = f"{_SCRIPT_FOLDER}/writer.py"
     container = {
         "name": CONTAINER_NAME,
-        "image": SHIPPERS[DEFAULT_SHIPPER].image,
+        "image": _WRITER_IMAGE,
         "imagePullPolicy": "Never",
-        "command": ["python3", "-S", script, pod, ORDERS_FOLDER, _TALLY_FOLDER],
+        "command": ["python3", "-S", script, pod_name, ORDERS_FOLDER, _TALLY_FOLDER],
         "resources": {"requests": {"cpu": "20m", "memory": "16Mi"}},
         "volumeMounts": [{"name": name, "mountPath": path} for name, path in mounts.items()],
     }

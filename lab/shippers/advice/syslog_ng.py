@@ -1,4 +1,4 @@
-"""Loads the printed advice for syslog-ng, whose config `lab shipper fix` does not edit.
+"""Loads the advice for syslog-ng, whose config `lab shipper fix` does not edit.
 
 The fixes are in syslog-ng.yaml, each with lines to copy into a config. The lab also checks which
 of them a config already has, so that the scorecard need not recommend those.
@@ -14,14 +14,20 @@ from lab.logs.deployment import Deployment
 from lab.shippers.results import PlannedFix
 
 PROGRAM = "syslog-ng"
-_SETTING = re.compile(r"(?m)^ *(?P<key>[\w.-]+)\((?P<value>[^\s{(][^\n()]*?)\)?$")
-"""This matches a line with a plain value, such as `sync-send(yes)`, but not a block's start."""
+_SETTING = re.compile(
+    r"""
+    ^[ ]*(?P<key>[\w.-]+)\(       # A setting has a line of its own, as in `sync-send(yes)`.
+    (?P<value>[^\s{(][^\n()]*?)   # It has a plain value, unlike the block `disk-buffer(`.
+    \)?$
+    """,
+    re.MULTILINE | re.VERBOSE,
+)
 _COMMENT_LINE = re.compile(r"(?m)^\s*#.*$")
 
 
 @cache
-def printed_fixes(*, kafka: bool = True) -> tuple[PlannedFix, ...]:
-    """Return the fixes for a config with or without a Kafka output."""
+def manual_fixes(*, kafka: bool = True) -> tuple[PlannedFix, ...]:
+    """Return the fixes to make by hand. Without Kafka, only those with `outputs: all` apply."""
     text = Path(__file__).with_name(f"{PROGRAM}.yaml").read_text(encoding="utf-8")
     entries = YAML(typ="safe").load(text)
     if not kafka:
@@ -36,9 +42,9 @@ def applied_fixes(deployment: Deployment) -> tuple[str, ...]:
 
     config = _config_without_comments(deployment)
     names = []
-    for fix in printed_fixes(kafka=bool(deployment.topics)):
+    for fix in manual_fixes(kafka=bool(deployment.topics)):
         settings = _SETTING.findall(fix.lines)
-        if all(_has_setting(config, key, value) for key, value in settings):
+        if settings and all(_has_setting(config, key, value) for key, value in settings):
             names.append(fix.name)
     return tuple(names)
 
@@ -57,10 +63,11 @@ def _has_setting(config: str, key: str, value: str) -> bool:
 
     For a path or a variable in backticks, any value matches.
     """
-    pattern = rf"(?<![\w./-]){re.escape(key)}[\s(]+[\"']?"
+    key_start = r"(?<![\w./-])"  # `size` must not match in `buf-size`.
+    opening = r"""[\s(]+["']?"""
+    value_end = r"(?![\w.])"  # 1 must not match 10.
 
-    accepts_any_value = "/" in value or "`" in value
-    if value and not accepts_any_value:
-        # The value must end there, so that 1 does not match 10.
-        pattern += re.escape(value.strip("\"'")) + r"(?![\w.])"
+    pattern = key_start + re.escape(key) + opening
+    if "/" not in value and "`" not in value:
+        pattern += re.escape(value.strip("\"'")) + value_end
     return re.search(pattern, config, re.IGNORECASE) is not None

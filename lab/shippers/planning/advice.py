@@ -36,11 +36,9 @@ def plan_advice(
     command = deployment.redact(_fix_command(request, source))
 
     try:
-        with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
-            draft = read_input(source, helm, kubectl)
-        config = read_config(draft, source)
-        user_lines = read_user_lines(source, draft, files_read)
-        fixes = find_fixes(config, allowed=(), writers=request.writers, user_lines=user_lines)
+        config, config_lines = _read_as_written(source, helm, kubectl)
+        # A test has no `--allow`. A fix that needs it is still returned, and names its drawbacks.
+        fixes = find_fixes(config, allowed=(), writers=request.writers, user_lines=config_lines)
         planned_fixes = tuple(_planned_fix(fix, config, source, deployment) for fix in fixes)
     except Exception as error:  # noqa: BLE001
         # The counts do not depend on the advice, so the test goes on.
@@ -50,10 +48,19 @@ def plan_advice(
     return PlannedAdvice(command=command, fixes=planned_fixes)
 
 
+def _read_as_written(
+    source: ShipperInput, helm: FindProgram, kubectl: FindProgram
+) -> tuple[ShipperConfig, list[str] | None]:
+    """Read the input again, because the lab has changed the config in the deployment."""
+    with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
+        draft = read_input(source, helm, kubectl)
+    return read_config(draft, source), read_user_lines(source, draft, files_read)
+
+
 def _fix_command(request: ShipperRequest, source: ShipperInput) -> str:
-    """Return the `lab shipper fix` command for one input of the request."""
+    """Return the `lab shipper fix` command for one input, without the options that it lacks."""
     single = replace(request, inputs=[source], variants=(), all_nodes=False, explore_minutes=None)
-    return single.command().replace("lab shipper test", "lab shipper fix", 1)
+    return single.command("fix")
 
 
 def _planned_fix(

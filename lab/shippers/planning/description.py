@@ -1,7 +1,7 @@
 """Describes a planned shipper test to the user, before it runs.
 
 The description is a list of rows, each with a label and a text, such as `Memory  at most 200 MB`.
-A *round* is a group of scenarios that run at the same time.
+A *round* is a group of scenarios that run at the same time, or one scenario's copies on all nodes.
 """
 
 import re
@@ -16,8 +16,8 @@ from lab.logs.destinations.servers import servers_of
 from lab.logs.plan import LABEL_WIDTH, PlanRow, plan_rows
 from lab.shippers.late_lines import plan_wait
 from lab.shippers.planning.planned_test import PlannedTest
-from lab.shippers.planning.screen import fitted_rows, wrapped_rows
-from lab.shippers.planning.tried_pairs import untried_sentences
+from lab.shippers.planning.screen import all_lines_of, fitted_lines_of
+from lab.shippers.planning.tried_pairs import untried_pair_warnings
 from lab.shippers.scenarios.scenario import Scenario, round_duration_s
 
 _PIPE_ARGUMENT = re.compile(r" (?:-|/dev/fd/\d+)(?: |$)")
@@ -25,22 +25,22 @@ _PIPE_ARGUMENT = re.compile(r" (?:-|/dev/fd/\d+)(?: |$)")
 
 
 def plan_lines(
-    test: PlannedTest, console: LabConsole, height: int, further: Sequence[PlanRow] = ()
+    test: PlannedTest, console: LabConsole, height: int, extra_rows: Sequence[PlanRow] = ()
 ) -> list[str]:
-    """Describe the test in at most `height` lines, or in full if the console is verbose."""
-    rows = [*_shipper_rows(test), *_scenario_rows(test), *_option_rows(test), *further]
-    all_lines = wrapped_rows(rows, console.columns)
+    """Describe the test in at most `height` lines, and log the rest. A verbose console gets all."""
+    rows = [*_shipper_rows(test), *_scenario_rows(test), *_option_rows(test), *extra_rows]
+    all_lines = all_lines_of(rows, console.columns)
     if console.verbose:
         return all_lines
 
     log.info("%s", "\n".join(["the whole plan:", *all_lines]))
-    return fitted_rows(rows, console.columns, height)
+    return fitted_lines_of(rows, console.columns, height)
 
 
 def _shipper_rows(test: PlannedTest) -> Iterator[PlanRow]:
     for deployment in test.deployments:
         yield from plan_rows(deployment, coverage=True)
-        for sentence in untried_sentences(deployment):
+        for sentence in untried_pair_warnings(deployment):
             yield PlanRow("Untried", deployment.redact(sentence))
 
     servers = [server for deployment in test.deployments for server in servers_of(deployment)]
@@ -51,7 +51,7 @@ def _shipper_rows(test: PlannedTest) -> Iterator[PlanRow]:
 
 def _scenario_rows(test: PlannedTest) -> Iterator[PlanRow]:
     if test.rounds:
-        listed = ", ".join(dict.fromkeys(scenario.original for scenario in chain(*test.rounds)))
+        listed = ", ".join(dict.fromkeys(scenario.base_name for scenario in chain(*test.rounds)))
         total_s = sum(map(round_duration_s, test.rounds))
         time = f"about {total_s:.0f} s, without the start and the waits for late lines"
         yield PlanRow("Scenarios", f"{listed} ({time})")
@@ -60,6 +60,7 @@ def _scenario_rows(test: PlannedTest) -> Iterator[PlanRow]:
 
     names_by_reason: dict[str, list[str]] = {}
     for scenario in test.selection.not_applicable(test.deployments):
+        # It applies to no shipper, so the first one's reason serves as an example.
         reason = scenario.why_not_applicable(test.deployments[0])
         names_by_reason.setdefault(reason, []).append(scenario.name)
     for reason, names in names_by_reason.items():
@@ -67,25 +68,28 @@ def _scenario_rows(test: PlannedTest) -> Iterator[PlanRow]:
 
 
 def _describe_round(test: PlannedTest, scenarios: Sequence[Scenario]) -> str:
-    first = scenarios[0]
+    first = scenarios[0]  # All in a round are copies or none is, and the same holds for freezing.
     if first.copy_of:
         names = f"{first.copy_of} on {pluralize(len(scenarios), 'node')}"
     else:
         names = ", ".join(scenario.name for scenario in scenarios)
 
     duration_s = round_duration_s(scenarios)
-    wait_s = 0.0
-    for scenario in scenarios:
-        # In a frozen round, the destination is away for the whole round.
-        outage_s = duration_s if first.frozen else scenario.outage_s
-        for deployment in test.deployments:
-            wait = plan_wait(scenario, outage_s, deployment, test.request.wait_s)
-            wait_s = max(wait_s, wait.at_most_s)
-
+    wait_s = _longest_wait_s(test, scenarios)
     times = f"about {duration_s:.0f} s, then up to {wait_s:.0f} s for late lines"
-    if first.frozen:
+    if first.destination_frozen:
         return f"{names} (the destination is frozen; {times})"
     return f"{names} ({times})"
+
+
+def _longest_wait_s(test: PlannedTest, scenarios: Sequence[Scenario]) -> float:
+    asked_s = test.request.wait_s
+    waits = []
+    for scenario in scenarios:
+        # A frozen destination is away for the whole round.
+        outage_s = round_duration_s(scenarios) if scenario.destination_frozen else scenario.outage_s
+        waits += [plan_wait(scenario, outage_s, shipper, asked_s) for shipper in test.deployments]
+    return max(wait.at_most_s for wait in waits)
 
 
 def _option_rows(test: PlannedTest) -> Iterator[PlanRow]:
@@ -104,8 +108,8 @@ def _option_rows(test: PlannedTest) -> Iterator[PlanRow]:
         yield PlanRow("Disk", f"at most {size} on a node, without deleted logs that it holds open")
     if limits.burst:
         yield PlanRow("CPU burst", f"at most {limits.burst:g} times the use at rest")
-    if test.accepted:
-        yield PlanRow("Accepted", f"losses in {', '.join(test.accepted)}")
+    if test.accepted_names:
+        yield PlanRow("Accepted", f"losses in {', '.join(test.accepted_names)}")
 
 
 def image_rows(lines: Sequence[str]) -> list[PlanRow]:

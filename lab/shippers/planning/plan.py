@@ -45,20 +45,27 @@ def plan_shipper_test(
         Refused: an option or an input has a mistake, the inputs cannot run side by side, or an
             image is not available.
     """
-    test = _load_and_plan(request, console)
+    test = _read_request(request, console)
     try:
         deployments, image_lines = with_checked_images(test.deployments, dry_run=dry_run)
     except Refused:
+        # The plan helps to understand the error, so it is printed above it.
         console.line(*plan_lines(test, console, LINES - _ERROR_LINES))
         raise
 
-    ending = next_command(test, console.columns) if dry_run else []
-    height = LINES - _DOWNLOAD_LINES - len(ending)
-    console.line(*plan_lines(test, console, height, image_rows(image_lines)), *ending)
+    _print_plan(test, image_lines, console, dry_run=dry_run)
     return replace(test, deployments=deployments)
 
 
-def _load_and_plan(request: ShipperRequest, progress: Progress) -> PlannedTest:
+def _print_plan(
+    test: PlannedTest, image_lines: Sequence[str], console: LabConsole, *, dry_run: bool
+) -> None:
+    ending = next_command(test, console.columns) if dry_run else []
+    height = LINES - _DOWNLOAD_LINES - len(ending)
+    console.line(*plan_lines(test, console, height, image_rows(image_lines)), *ending)
+
+
+def _read_request(request: ShipperRequest, progress: Progress) -> PlannedTest:
     selection = select_scenarios(request)
     helm = partial(ensure_helm, progress)
     kubectl = partial(ensure_kubectl, progress)
@@ -100,14 +107,19 @@ def _with_namespace(deployments: Sequence[Deployment], writers: WriterPods) -> l
     if writers.namespace == LAB_NAMESPACE:
         return list(deployments)
 
-    first, *others = deployments
+    completed = list(deployments)
     objects = [item for deployment in deployments for item in deployment.objects]
     if not any(_is_namespace(item, writers.namespace) for item in objects):
-        labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: first.name}
-        metadata = {"name": writers.namespace, "labels": labels}
-        namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
-        first = replace(first, objects=(namespace, *first.objects))
-    return [_with_namespace_labels(deployment, writers) for deployment in (first, *others)]
+        # All deployments are installed and removed together, so any of them can own it.
+        completed[0] = _with_new_namespace(deployments[0], writers.namespace)
+    return [_with_namespace_labels(deployment, writers) for deployment in completed]
+
+
+def _with_new_namespace(deployment: Deployment, name: str) -> Deployment:
+    labels = {"app.kubernetes.io/part-of": "cascade-lab", OWNER_LABEL: deployment.name}
+    metadata = {"name": name, "labels": labels}
+    namespace = {"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}
+    return replace(deployment, objects=(namespace, *deployment.objects))
 
 
 def _with_namespace_labels(deployment: Deployment, writers: WriterPods) -> Deployment:
@@ -138,7 +150,7 @@ def _require_separate_topics(deployments: Sequence[Deployment]) -> None:
     for first, second in permutations(deployments, 2):
         shared = [name for name in second.topic_names if _can_write_to(first, name)]
         if not shared:
-            # Computed topics have no known name, so compare their patterns.
+            # Computed topics have no known name, so compare the regular expressions in `topics`.
             shared = sorted(set(first.topics) & set(second.topics))
 
         if shared:

@@ -1,7 +1,6 @@
 """Defines a planned shipper test, and what its history stores about the plan.
 
-A test runs its scenarios in *rounds*, with one scenario on each node. A *deployment* is a log
-shipper as the lab installs it.
+A test runs its scenarios in *rounds*, with one scenario on each node.
 """
 
 from collections.abc import Mapping, Sequence
@@ -16,7 +15,7 @@ from lab.logs.destinations.servers import servers_of
 from lab.shippers.advice.syslog_ng import applied_fixes
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import ScenarioSelection
-from lab.shippers.results import Plan, PlannedAdvice, PlannedShipper
+from lab.shippers.results import NOT_RUN_ROUND, Plan, PlannedAdvice, PlannedShipper
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.search import Search
 
@@ -25,7 +24,9 @@ from lab.shippers.scenarios.search import Search
 class PlannedTest:
     """Holds the checked inputs of a shipper test.
 
-    `advice` is keyed by deployment name. `command` is empty, except in `lab shipper fix`.
+    Args:
+        advice: the fixes by deployment name, or None for a program that the lab cannot patch.
+        command_override: the command to store in place of the request's, as `lab shipper fix` does.
     """
 
     request: ShipperRequest
@@ -33,14 +34,14 @@ class PlannedTest:
     rounds: Sequence[Sequence[Scenario]]
     selection: ScenarioSelection
     advice: Mapping[str, PlannedAdvice | None] = field(default_factory=dict)
-    command: str = ""
+    command_override: str = ""
 
     @property
-    def accepted(self) -> list[str]:
+    def accepted_names(self) -> list[str]:
         """Return the names of the scenarios whose losses do not fail the test."""
         return [scenario.name for scenario in self.selection.accepted]
 
-    def search(self) -> Search | None:
+    def new_search(self) -> Search | None:
         """Return a new search for `--explore`, or None without that option."""
         if not self.request.explore_minutes:
             return None
@@ -48,16 +49,17 @@ class PlannedTest:
 
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""
-        # Round 0 has the scenarios that are not run.
-        rounds = [*enumerate(self.rounds, 1), (0, self._skipped_scenarios())]
-        scenarios = [scenario.planned(number) for number, group in rounds for scenario in group]
+        scenarios = []
+        for number, scenarios_of_round in enumerate(self.rounds, 1):
+            scenarios += [scenario.planned(number) for scenario in scenarios_of_round]
+        scenarios += [scenario.planned(NOT_RUN_ROUND) for scenario in self._skipped_scenarios()]
 
         sources = zip(self.deployments, self.request.sources(), strict=True)
         shippers = [self._stored_shipper(deployment, source.path) for deployment, source in sources]
         return Plan(
             shippers=tuple(shippers),
             scenarios=tuple(scenarios),
-            accepted=tuple(self.accepted),
+            accepted=tuple(self.accepted_names),
             duplicates_max=self.request.max_duplicates,
             limits=self.request.limits(),
             untried=tuple(scenario.name for scenario in self.selection.untried(self.deployments)),
@@ -67,32 +69,34 @@ class PlannedTest:
         )
 
     def redacted_command(self) -> str:
-        """Return the command that repeats the test, without secrets."""
-        command = self.command or self.request.command()
+        command = self.command_override or self.request.command()
         for deployment in self.deployments:
             command = deployment.redact(command)
         return command
 
     def describe_writers(self) -> str:
-        """Describe the pods that write the test's lines."""
         outputs = [output for deployment in self.deployments for output in deployment.outputs]
         return self.request.writers.for_outputs(outputs).describe()
 
     def _skipped_scenarios(self) -> list[Scenario]:
-        """Return those that apply to no shipper, unless only `--thorough` has selected them."""
+        """Return the scenarios that the scorecard lists as not applicable to any shipper.
+
+        Those that only `--thorough` adds are left out, since many need a certain kind of server.
+        """
         skipped = []
         for scenario in self.selection.not_applicable(self.deployments):
             is_named = scenario in self.selection.named
-            if is_named or scenario.selection != "thorough":
+            if is_named or scenario.tier != "thorough":
                 skipped.append(scenario)
         return skipped
 
     def _stored_shipper(self, deployment: Deployment, source: str) -> PlannedShipper:
         scenarios = chain(*self.rounds, self._skipped_scenarios())
         reasons = {scenario.name: scenario.why_not_applicable(deployment) for scenario in scenarios}
+        (without_password,) = mask_secrets([source])  # A chart's URL can have one.
         return PlannedShipper(
             name=deployment.name,
-            source=deployment.redact(mask_secrets([source])[0]),
+            source=deployment.redact(without_password),
             kind=deployment.kind,
             program=deployment.program,
             digest=deployment.digest,

@@ -30,22 +30,18 @@ _OPTIONS_BY_FIELD = {"set_values": "--set", "skip_init_containers": "--skip-init
 
 @dataclass(frozen=True, slots=True)
 class ShipperRequest:
-    """Holds the arguments of a shipper test.
+    """Holds the arguments of a shipper test. A new field also needs a line in `_test_options`.
 
     Args:
         inputs: the shippers, which run side by side.
         scenarios: the names or files of the scenarios to run; default: the usual selection.
-        quick: whether to run the short selection.
         accept: the scenarios whose losses do not fail the test.
         wait_s: how long to wait for late lines after a round, or None to follow the configs.
         max_duplicates: a scenario with more duplicates fails.
         writers: the namespace, labels and annotations of the pods that write lines.
         variants: values files. Each makes a release of the chart, with its values added last.
-        thorough: whether to run every built-in scenario.
-        all_nodes: whether to run each scenario on all nodes at once.
         explore_minutes: the time for running random sequences of steps, and for shortening a
             sequence with a loss.
-        seed: the seed of the random sequences.
         max_memory: a shipper whose container needs more fails. Give bytes or a size like `200Mi`.
         max_disk: a shipper that stores more on a node fails.
         max_burst: a shipper fails if its CPU after an outage exceeds this many times that at rest.
@@ -104,8 +100,8 @@ class ShipperRequest:
 
     def limits(self) -> CostLimits:
         return CostLimits(
-            memory_bytes=parse_bytes("--max-memory", self.max_memory),
-            disk_bytes=parse_bytes("--max-disk", self.max_disk),
+            memory_bytes=_parse_limit("--max-memory", self.max_memory),
+            disk_bytes=_parse_limit("--max-disk", self.max_disk),
             burst=self.max_burst,
         )
 
@@ -116,11 +112,11 @@ class ShipperRequest:
             if isinstance(options.get(name), str | Path):
                 options[name] = [options[name]]
 
-        sources = [
-            source if isinstance(source, ShipperInput) else ShipperInput(path=str(source))
-            for source in inputs
+        shipper_inputs = [
+            given if isinstance(given, ShipperInput) else ShipperInput(path=str(given))
+            for given in inputs
         ]
-        return cls(sources, **options)
+        return cls(shipper_inputs, **options)
 
     def sources(self) -> list[ShipperInput]:
         """Return what is installed: the inputs, or one release for each input and variant."""
@@ -140,8 +136,8 @@ class ShipperRequest:
                 sources.append(source.model_copy(update={"values": values, "release": release}))
         return sources
 
-    def command(self) -> str:
-        """Return the command that repeats the test, without the values of `--set`.
+    def command(self, subcommand: str = "test") -> str:
+        """Return `lab shipper SUBCOMMAND` with these arguments, but without the values of `--set`.
 
         Inputs whose options differ get a line each.
         """
@@ -151,7 +147,7 @@ class ShipperRequest:
 
         lines = []
         for options, paths in paths_by_options.items():
-            words = ["lab", "shipper", "test", *paths, *options, *self._test_options()]
+            words = ["lab", "shipper", subcommand, *paths, *options, *self._test_options()]
             lines.append(shlex.join(mask_secrets(words)))
         return "\n".join(lines)
 
@@ -181,11 +177,12 @@ class ShipperRequest:
         yield from _writer_options(self.writers)
 
 
-def parse_bytes(option: str, size: str | int | None) -> int | None:
-    """Return the bytes of an option's size, such as `200Mi`, or None if it is not given."""
-    if size is None:
-        return None
+def _parse_limit(option: str, size: str | int | None) -> int | None:
+    return None if size is None else parse_bytes(option, size)
 
+
+def parse_bytes(option: str, size: str | int) -> int:
+    """Return the bytes of an option's size, such as `200Mi`. A size of 0 is refused."""
     size_bytes = int(parse_size(str(size)) or 0)
     if not size_bytes:
         advice = f"{option} 200Mi, or 1.5GB"

@@ -38,11 +38,7 @@ def is_scenario_file(text: str) -> bool:
 
 
 def read_scenario_file(path: str) -> Scenario:
-    """Return the scenario in a file.
-
-    Raises:
-        Refused: the file cannot be read, or has a mistake.
-    """
+    """Return the scenario in a file. An unreadable file or a mistake raises `Refused`."""
     action = f"read the scenario {path}"
     fields = _read_fields(path, action)
 
@@ -55,7 +51,7 @@ def read_scenario_file(path: str) -> Scenario:
         raise Refused(action, str(error), advice) from None
 
 
-def _read_fields(path: str, action: str) -> dict[str, Any]:
+def _read_bytes(path: str, action: str) -> bytes:
     try:
         with expand_user(path).open("rb") as file:
             raw = file.read(FILE_BYTES_MAX + 1)
@@ -64,7 +60,11 @@ def _read_fields(path: str, action: str) -> dict[str, Any]:
         raise Refused(action, cause, "check the path") from error
     if len(raw) > FILE_BYTES_MAX:
         raise Refused(action, f"it has more than {FILE_BYTES_MAX:,} bytes", _EXAMPLE)
+    return raw
 
+
+def _read_fields(path: str, action: str) -> dict[str, Any]:
+    raw = _read_bytes(path, action)
     try:
         tree = parse_fields(decode_text(raw, action), action)
         return _normalize_keys(to_plain_data(tree))
@@ -98,7 +98,7 @@ def _parse_scenario(fields: dict[str, Any], default_name: str) -> Scenario:
 
     if problem := misplaced_step(steps):
         raise ValueError(problem)
-    if scenario.on_all_nodes and scenario.affects_all_nodes:
+    if scenario.on_all_nodes and scenario.needs_own_round:
         raise ValueError("all nodes share the topics, so only one can delete them")
     if scenario.duration_s > DURATION_S_MAX:
         raise ValueError(
@@ -118,7 +118,7 @@ def _title(given: object, steps: list[Step]) -> str:
 def _parse_steps(given: object) -> list[Step]:
     entries = []
     if isinstance(given, list):
-        entries = [entry for entry in given if entry is not None]
+        entries = [entry for entry in given if entry is not None]  # A bare "-" is no step.
     if not 0 < len(entries) <= STEPS_MAX:
         raise ValueError(f"steps must be a list of 1 to {STEPS_MAX} steps")
     return [_parse_step(number, entry) for number, entry in enumerate(entries, 1)]

@@ -38,8 +38,9 @@ class ScenarioSelection:
         """
         request = self.request
         scenarios = [scenario for scenario in self.scenarios if _applies(scenario, deployments)]
-        if not request.explore_minutes:
-            self._require_useful(scenarios, deployments[0])
+        if not request.explore_minutes:  # A search adds scenarios of its own, also with outages.
+            self._require_any(scenarios, deployments[0])
+            self._require_outage_for_burst(scenarios)
 
         # Only the control shows what a filter drops without a fault, and the CPU at rest.
         has_filters = any(deployment.filters for deployment in deployments)
@@ -54,18 +55,18 @@ class ScenarioSelection:
         return [scenario for scenario in self.scenarios if not _applies(scenario, deployments)]
 
     def untried(self, deployments: Sequence[Deployment]) -> list[Scenario]:
-        """Return the built-in scenarios that apply, but are not selected."""
         unselected = [scenario for scenario in SCENARIOS if scenario not in self.scenarios]
         return [scenario for scenario in unselected if _applies(scenario, deployments)]
 
-    def _require_useful(self, applicable: Sequence[Scenario], deployment: Deployment) -> None:
-        """Refuse a test that would run nothing, or that could not measure its CPU burst."""
+    def _require_any(self, applicable: Sequence[Scenario], deployment: Deployment) -> None:
+        """Refuse a test that would run nothing. The error takes `deployment` as its example."""
         if not applicable:
             first = self.scenarios[0]
             cause = f"{first.name} does not apply, because {first.why_not_applicable(deployment)}"
             advice = "choose others from: lab shipper scenarios"
             raise Refused(f"test {deployment.name}", cause, advice)
 
+    def _require_outage_for_burst(self, applicable: Sequence[Scenario]) -> None:
         has_outage = any(scenario.outage_s for scenario in applicable)
         if self.request.max_burst is not None and not has_outage:
             cause = "none of these scenarios has an outage"
@@ -79,13 +80,9 @@ def select_scenarios(request: ShipperRequest) -> ScenarioSelection:
         Refused: a name is unknown or taken, or a file has a mistake.
     """
     arguments = [str(argument) for argument in request.scenarios]
-    paths = dict.fromkeys(filter(is_scenario_file, arguments))
-    from_files = [read_scenario_file(path) for path in paths]
-    _require_distinct_names(from_files)
-
+    from_files = _read_files(arguments)
     names = [argument for argument in arguments if not is_scenario_file(argument)]
-    names += [scenario.name for scenario in from_files]
-    named = find_scenarios(names, from_files)
+    named = find_scenarios(names + [scenario.name for scenario in from_files], from_files)
 
     selected = list(named)
     if request.thorough:
@@ -96,23 +93,29 @@ def select_scenarios(request: ShipperRequest) -> ScenarioSelection:
         selected += scenarios_of("default")
 
     in_order = [scenario for scenario in (*SCENARIOS, *from_files) if scenario in selected]
-    return ScenarioSelection(request, in_order, named, find_scenarios(request.accept, from_files))
+    accepted = find_scenarios(request.accept, from_files)
+    return ScenarioSelection(request, scenarios=in_order, named=named, accepted=accepted)
 
 
 def _applies(scenario: Scenario, deployments: Sequence[Deployment]) -> bool:
-    return any(not scenario.why_not_applicable(deployment) for deployment in deployments)
+    return any(scenario.applies_to(deployment) for deployment in deployments)
 
 
 def _on_all_nodes(scenario: Scenario) -> Scenario:
-    """Return the scenario for `--all-nodes`. One that already affects all nodes is not copied."""
-    return scenario if scenario.affects_all_nodes else replace(scenario, on_all_nodes=True)
+    """Mark a scenario to get a copy on each node, unless a single run disturbs them all."""
+    return scenario if scenario.needs_own_round else replace(scenario, on_all_nodes=True)
 
 
-def _require_distinct_names(from_files: Sequence[Scenario]) -> None:
-    """Check that the pods of all scenarios get different names."""
-    for first, second in permutations([*SCENARIOS, *from_files], 2):
+def _read_files(arguments: Sequence[str]) -> list[Scenario]:
+    """Read the scenario files among the arguments, and check that all pods get distinct names."""
+    paths = dict.fromkeys(filter(is_scenario_file, arguments))
+    from_files = [read_scenario_file(path) for path in paths]
+
+    names = [scenario.name for scenario in (*SCENARIOS, *from_files)]
+    for base, name in permutations(names, 2):
         # A scenario's copies and further pods have its name with numbers, as in NAME-node2-1.
-        if re.fullmatch(rf"{first.name}(?:-node[0-9]+)?(?:-[0-9]+)?", second.name):
-            cause = f"the name {second.name} is that of another scenario, or of one of its pods"
+        if re.fullmatch(rf"{re.escape(base)}(?:-node[0-9]+)?(?:-[0-9]+)?", name):
+            cause = f"the name {name} is that of another scenario, or of one of its pods"
             advice = "give the file another name: name: my-scenario"
             raise Refused("use the scenario files", cause, advice)
+    return from_files

@@ -16,9 +16,13 @@ from lab.logs.plan import LABEL_WIDTH, PlanRow
 
 _LIMIT_LABELS = ("Duplicates", "Memory", "Disk", "CPU burst", "Accepted")
 _LABELS_BY_RANK = (
+    # What runs.
     ("Shipper", "Scenarios", "Last test", "Explore"),
+    # Where the lines go, and what may go wrong. "Image" is from the check of one image.
     ("Outputs", "Brokers", "Topics", "Untried", "Warnings", "Image", "Unchecked"),
+    # What the result will cover.
     ("Runs as", "Tested", "Not tested", "Writers", *_LIMIT_LABELS),
+    # The details.
     ("Images", "Server", "Filters", "Not run"),
     ("Flush", "Node state"),
 )
@@ -35,7 +39,7 @@ _SUMMARY_LINES = 2
 
 
 class _RankedRow(NamedTuple):
-    """Sorts the most important row first."""
+    """Sorts by importance. `turn` is 1 for a shipper's first row with a label, 2 for its second."""
 
     rank: int
     turn: int
@@ -43,7 +47,7 @@ class _RankedRow(NamedTuple):
     row: PlanRow
 
 
-def wrapped_rows(rows: Sequence[PlanRow], columns: int) -> list[str]:
+def all_lines_of(rows: Sequence[PlanRow], columns: int) -> list[str]:
     """Return all rows as lines of at most this width. A label that repeats is shown once."""
     lines = []
     previous_label = ""
@@ -57,23 +61,26 @@ def wrapped_rows(rows: Sequence[PlanRow], columns: int) -> list[str]:
     return lines
 
 
-def fitted_rows(rows: Sequence[PlanRow], columns: int, height: int) -> list[str]:
+def fitted_lines_of(rows: Sequence[PlanRow], columns: int, height: int) -> list[str]:
     """Return the most important rows in at most `height` lines, and say what --verbose adds."""
     room = height - _SUMMARY_LINES
     fitting = []
     for ranked in sorted(_rank(rows)):
-        needed = len(wrapped_rows([ranked.row], columns))
+        needed = len(all_lines_of([ranked.row], columns))
         if needed <= room:
             fitting.append(ranked)
             room -= needed
     visible = [ranked.row for ranked in sorted(fitting, key=attrgetter("position"))]
+    return all_lines_of([*visible, _summary_row(rows, visible)], columns)
 
+
+def _summary_row(rows: Sequence[PlanRow], visible: Sequence[PlanRow]) -> PlanRow:
     hidden = Counter(row.label for row in rows) - Counter(row.label for row in visible)
     parts = [
         pluralize(hidden[label], noun) for label, noun in _HIDDEN_NOUNS.items() if hidden[label]
     ]
-    summary = PlanRow("More", f"--verbose also lists {join_with_and([*parts, 'the rounds'])}.")
-    return wrapped_rows([*visible, summary], columns)
+    parts.append("the rounds")  # Their rows have no rank, so they are always hidden.
+    return PlanRow("More", f"--verbose also lists {join_with_and(parts)}.")
 
 
 def _rank(rows: Sequence[PlanRow]) -> Iterator[_RankedRow]:
@@ -82,13 +89,13 @@ def _rank(rows: Sequence[PlanRow]) -> Iterator[_RankedRow]:
     Within a rank, the shippers take turns, so each shows its first warning before any shows a
     second. All further warnings share the second turn.
     """
-    rows_by_label = Counter[str]()
+    seen_for_shipper = Counter[str]()
     for position, row in enumerate(rows):
         if row.label == "Shipper":
-            rows_by_label.clear()
-        rows_by_label[row.label] += 1
+            seen_for_shipper.clear()
+        seen_for_shipper[row.label] += 1
 
-        turn = rows_by_label[row.label]
+        turn = seen_for_shipper[row.label]
         if row.label == "Warnings":
             turn = min(turn, 2)
         if row.label in _RANKS:

@@ -33,7 +33,7 @@ TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without fau
 its output. Add a pair once it has run on a cluster."""
 
 
-def untried_sentences(deployment: Deployment) -> list[str]:
+def untried_pair_warnings(deployment: Deployment) -> list[str]:
     """Return a sentence for each destination with which the program has not run under faults."""
     if deployment.cannot_start:  # A warning already names the cause of the failure.
         return []
@@ -41,15 +41,18 @@ def untried_sentences(deployment: Deployment) -> list[str]:
     program = _program_name(deployment)
     sentences = []
     for kind in dict.fromkeys(output.kind for output in deployment.outputs):
-        ending = f"with this destination ({PROTOCOLS[kind]}), so a failure may be the lab's."
-        if (program, kind) not in TRIED_PAIRS:
-            sentences.append(f"{program} has never run in the lab {ending}")
-        elif TRIED_PAIRS[program, kind] == "without faults":
-            sentences.append(f"{program} has run in the lab only without faults {ending}")
+        tried = TRIED_PAIRS.get((program, kind))
+        if tried != "with faults":
+            record = "run in the lab only without faults" if tried else "never run in the lab"
+            sentences.append(
+                f"{program} has {record} with this destination ({PROTOCOLS[kind]}), "
+                "so a failure may be the lab's."
+            )
     return sentences
 
 
 def _program_name(deployment: Deployment) -> str:
+    """Return the title of a program that the lab reads or recognizes, or else its image's name."""
     if deployment.program != OTHER_PROGRAM:
         return FORMATS[deployment.program].title
     if not deployment.program_title.startswith(UNKNOWN_PROGRAM_PREFIX):

@@ -2,6 +2,7 @@
 
 The folder has fix.json and a subfolder for each test. The *deciding* test is the one from which
 the patch was chosen. A later *busy* test may check that patch on a node with many writing pods.
+The patch is a unified diff, whose lines `diff_lines` classifies for display.
 """
 
 from dataclasses import dataclass
@@ -43,7 +44,6 @@ class Comparison:
     """Holds the result of a fix with the verdicts of its deciding test.
 
     Args:
-        result: the content of fix.json in `folder`.
         test: the deciding test, or None if the result names none.
         sides: the verdict on the original deployment and, if it ran, on the patched one. They are
             named `original` and `patched`.
@@ -57,7 +57,16 @@ class Comparison:
     busy_test: ShipperTest | None = None
 
     @property
+    def original(self) -> ShipperVerdict:
+        return self.sides[0]
+
+    @property
+    def patched(self) -> ShipperVerdict | None:
+        return self.sides[1] if len(self.sides) > 1 else None
+
+    @property
     def has_patch(self) -> bool:
+        """Return whether a patch is offered. It never is if it has made a scenario worse."""
         result = self.result
         return bool(result.diff) and result.outcome in OUTCOMES_WITH_PATCH and not result.worse
 
@@ -67,26 +76,23 @@ class Comparison:
 
     @property
     def diff_hides_settings(self) -> bool:
-        """Return whether new files or copied lines make the changed settings hard to find."""
+        """Return whether the changed settings are hard to find among the diff's lines."""
         settings = self.result.settings
         has_new_file = "\nnew file mode " in self.result.diff
-        is_mostly_copied = len(self.changed_lines) > 2 * len(settings)
-        return bool(settings) and (has_new_file or is_mostly_copied)
+        # Changing a setting in place takes one removed and one added line.
+        has_other_lines = len(self.changed_lines) > 2 * len(settings)
+        return bool(settings) and (has_new_file or has_other_lines)
 
     @property
     def remaining_verdicts(self) -> list[ScenarioVerdict]:
         """Return the verdicts on the patched deployment, or on the original without a patch."""
-        if not self.sides:
-            return []
-        return self.sides[-1].scenarios if self.has_patch else self.sides[0].scenarios
+        if self.has_patch and self.patched:
+            return self.patched.scenarios
+        return self.original.scenarios if self.sides else []
 
 
 def read_result(folder: Path) -> FixResult:
-    """Return the content of fix.json.
-
-    Raises:
-        Refused: the file is missing or damaged, or is from a newer version of the lab.
-    """
+    """Return the content of fix.json. A missing, damaged or too new file raises `Refused`."""
     path = folder / RESULT_FILE
     action = f"read {path}"
     try:
@@ -113,11 +119,11 @@ def read_comparison(folder: Path) -> Comparison:
     if not result.test:
         return Comparison(folder, result)
 
-    test, sides = _read_sides(folder, result, result.test)
+    test, sides = _read_sides(folder, result, subfolder=result.test)
     if not result.busy_test:
         return Comparison(folder, result, test, sides)
 
-    busy_test, busy_sides = _read_sides(folder, result, result.busy_test)
+    busy_test, busy_sides = _read_sides(folder, result, subfolder=result.busy_test)
     merged_sides = tuple(map(with_busy_node, sides, busy_sides))
     return Comparison(folder, result, test, merged_sides, busy_test)
 

@@ -1,7 +1,8 @@
 """Decides whether a patched log shipper is better than its original, after both ran side by side.
 
 A patch is offered only if it makes no scenario worse. Besides losing lines, a shipper can be
-*stuck*, so that it sends nothing, or do *harm*, such as sending duplicates without end.
+*stuck*, so that it sends nothing, or do *harm*, such as sending duplicates without end. A scenario
+has *happened* if the lab has proof that its fault reached the shipper.
 """
 
 from typing import NamedTuple
@@ -12,10 +13,13 @@ from lab.shippers.scorecard.verdicts import ScenarioVerdict, ShipperVerdict, wor
 LOSS_RATIO_MIN = 1.25
 LOSS_LINES_MIN = 25
 """A loss counts as larger only if it exceeds both margins, because the time of a restart varies."""
-REPEATS_MIN = 3
-"""A patch is worse if it sends the lines around a rejected one this often again, and the original
-at most once. Pauses that double allow no more repeats in a minute, even if retries never end."""
-COMPARED_SCENARIO = "field-changes-type"
+ORIGINAL_REPEATS_MAX = 1
+PATCHED_REPEATS_MIN = 3
+"""A patch is worse if it resends lines this often after a rejection, and the original hardly does.
+
+The limit is low because even endless retries are few in a minute, if each pause doubles the last.
+"""
+REJECTED_FIELD_SCENARIO = "field-changes-type"
 """No setting saves the lines that the server rejects here, but a patch must not lose more."""
 OUTCOMES_WITH_PATCH = ("fixed", "partly fixed")
 
@@ -28,40 +32,45 @@ class PatchVerdict(NamedTuple):
 
 
 def judge_patch(patched: ShipperVerdict, original: ShipperVerdict) -> PatchVerdict:
-    """Decide whether the patch is offered. If no fix was proven, `patched` is the original."""
+    """Decide whether the patch is offered. Pass the original twice if no fix was proven."""
+    has_patch = patched.name != original.name
     if original.outcome in ("passed", "accepted", "skipped"):
         return PatchVerdict("no loss", "The original passes these scenarios.")
 
-    if worse := ", ".join(worse_scenarios(patched, original)):
-        reason = f"The patched deployment is worse than the original in {worse}."
+    if worse := worse_scenarios(patched, original):
+        reason = f"The patched deployment is worse than the original in {', '.join(worse)}."
         return PatchVerdict("no fix", reason)
 
-    exceeded_before = _exceeded_limits(original)
-    limits = ", ".join(name for name in _exceeded_limits(patched) if name not in exceeded_before)
-    if limits:
+    if exceeded := _newly_exceeded_limits(patched, original):
+        limits = ", ".join(exceeded)
         reason = f"The patched deployment exceeds the limit on {limits}, and the original does not."
         return PatchVerdict("no fix", reason)
 
-    both = zip(patched.scenarios, original.scenarios, strict=True)
-    unknown = ", ".join(new.scenario for new, old in both if _is_undecided(new, old))
-    if unknown:
-        reason = f"The result is unknown in {unknown}; the report of the test says why."
+    if undecided := _undecided_scenarios(patched, original):
+        names = ", ".join(undecided)
+        reason = f"The result is unknown in {names}; the report of the test says why."
         return PatchVerdict("unknown", reason)
 
-    if patched.name == original.name:
+    if not has_patch:
         reason = "None of the settings that the lab knows, and may use, has prevented a loss."
         return PatchVerdict("no fix", reason)
     return PatchVerdict("partly fixed" if patched.outcome in ("failed", "unknown") else "fixed")
 
 
-def _exceeded_limits(shipper: ShipperVerdict) -> list[str]:
-    return [cost.name for cost in shipper.cost if cost.outcome == "failed"]
+def _newly_exceeded_limits(patched: ShipperVerdict, original: ShipperVerdict) -> list[str]:
+    before = {cost.name for cost in original.cost if cost.outcome == "failed"}
+    after = [cost.name for cost in patched.cost if cost.outcome == "failed"]
+    return [name for name in after if name not in before]
 
 
-def _is_undecided(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
-    """Return whether the patch's result is unknown, and not even known to beat the original's."""
-    is_surely_better = new.happened and loses_more(old, than=new)
-    return new.outcome == "unknown" and not is_surely_better
+def _undecided_scenarios(patched: ShipperVerdict, original: ShipperVerdict) -> list[str]:
+    """Return the scenarios with an unknown result. A sure gain on the original decides one."""
+    undecided = []
+    for new, old in zip(patched.scenarios, original.scenarios, strict=True):
+        is_surely_better = new.happened and loses_more(old, than=new)
+        if new.outcome == "unknown" and not is_surely_better:
+            undecided.append(new.scenario)
+    return undecided
 
 
 def worse_scenarios(patched: ShipperVerdict, original: ShipperVerdict) -> list[str]:
@@ -71,42 +80,55 @@ def worse_scenarios(patched: ShipperVerdict, original: ShipperVerdict) -> list[s
 
 
 def _is_worse(new: ScenarioVerdict, old: ScenarioVerdict) -> bool:
+    # An accepted failure counts against a patch only in the scenario that is run for comparison.
     if new.outcome == "accepted":
-        return new.scenario == COMPARED_SCENARIO and loses_more(new, than=old)
-    if old.happened and old.repeats <= 1 and new.repeats >= REPEATS_MIN:
+        return new.scenario == REJECTED_FIELD_SCENARIO and loses_more(new, than=old)
+
+    # New repeats count even if they are too few to fail the scenario.
+    rarely_repeated = old.happened and old.repeats <= ORIGINAL_REPEATS_MAX
+    if rarely_repeated and new.repeats >= PATCHED_REPEATS_MIN:
         return True
-    if new.outcome != "failed":
-        return False
 
     does_new_harm = bool(new.harm) and not old.harm
-    return old.outcome == "passed" or does_new_harm or loses_more(new, than=old)
+    fails_worse = old.outcome == "passed" or does_new_harm or loses_more(new, than=old)
+    return new.outcome == "failed" and fails_worse
 
 
 def loses_more(verdict: ScenarioVerdict, *, than: ScenarioVerdict) -> bool:
-    """Return whether the loss is surely larger. 520 lines are more than 400, but 480 are not."""
-    count = verdict.count
-    other = than.count
-    if count is None or other is None or not count.is_certain_loss:
+    """Return whether the loss is surely larger. 520 lines are more than 400, but 480 are not.
+
+    Only the sure loss of `verdict` counts, against every line that `than` may have lost.
+    """
+    sure_lines = _sure_loss(verdict)
+    if sure_lines is None or verdict.count is None or than.count is None:
         return False
+    if verdict.count.stuck and not than.count.stuck:
+        return True
+
+    other_lines = than.count.missing
+    if not other_lines:
+        return sure_lines > 0
+    return sure_lines > max(other_lines * LOSS_RATIO_MIN, other_lines + LOSS_LINES_MIN)
+
+
+def _sure_loss(verdict: ScenarioVerdict) -> int | None:
+    """Return the lines that are surely gone, or None if the verdict proves no loss."""
+    count = verdict.count
+    if count is None or not count.is_certain_loss:
+        return None
+    if verdict.is_loss:
+        return count.missing
 
     # A machine without spare CPU makes a result unknown. It slows both versions alike, so the
-    # lines that a shipper has skipped for good can still be compared.
-    if verdict.is_loss:
-        lines = count.missing
-    elif verdict.happened and count.lost:
-        lines = count.lost
-    else:
-        return False
-
-    if count.stuck and not other.stuck:
-        return True
-    if not other.missing:
-        return lines > 0
-    return lines > max(other.missing * LOSS_RATIO_MIN, other.missing + LOSS_LINES_MIN)
+    # lines that a shipper has skipped for good (`lost`) can still be compared.
+    return count.lost if verdict.happened and count.lost else None
 
 
 def with_busy_node(verdict: ShipperVerdict, busy: ShipperVerdict) -> ShipperVerdict:
-    """Merge in the later test on a busy node. Its results replace earlier ones and lower costs."""
+    """Merge in the last test, which runs the shipper on a node with many writing pods.
+
+    A scenario that ran in both tests gets the later result, and each cost the higher value.
+    """
     latest = {scenario.scenario: scenario for scenario in (*verdict.scenarios, *busy.scenarios)}
     scenarios = list(latest.values())
 

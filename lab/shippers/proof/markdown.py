@@ -2,18 +2,19 @@
 
 from lab.shippers.proof import wording
 from lab.shippers.proof.comparison import Comparison, diff_lines
-from lab.shippers.scorecard.markdown import code_block, cost_rows, escape, scenario_rows, with_code
+from lab.shippers.scorecard import markdown
+from lab.shippers.scorecard.markdown import code_block, escape, escape_keeping_code
 
 
 def render_fix_markdown(comparison: Comparison) -> str:
-    """Return the outcome, both scorecards, the patch, and the entries on losses and fixes."""
+    """Return the outcome, both scorecards, the patch, and the lists of losses and fixes."""
     result = comparison.result
     title = wording.OUTCOME_TITLES[result.outcome].lower()
-    lines = [f"## Shipper fix: {title}", "", f"Result: {with_code(wording.summarize(comparison))}"]
+    summary = escape_keeping_code(wording.summarize(comparison))
+    lines = [f"## Shipper fix: {title}", "", f"Result: {summary}"]
 
-    sides = comparison.sides
-    if sides:
-        lines += ["", "### Scorecard", "", *scenario_rows(sides), *cost_rows(sides)]
+    if both := comparison.sides:  # These are the verdicts without and with the patch.
+        lines += ["", "### Scorecard", "", *markdown.scenario_rows(both), *markdown.cost_rows(both)]
     if comparison.has_patch:
         lines += _patch_section(comparison)
 
@@ -21,15 +22,17 @@ def render_fix_markdown(comparison: Comparison) -> str:
     if commands:
         lines += ["", *code_block("\n".join(commands), "sh")]
 
-    for heading, entries in wording.sections(comparison).items():
-        lines += ["", f"### {heading}", ""]
-        for entry in entries:
-            text = " ".join(map(with_code, entry.sentences))
-            lines.append(f"- **{escape(entry.title)}:** {text}".rstrip())
+    for heading, entries in wording.entries_by_heading(comparison).items():
+        lines += ["", f"### {heading}", "", *map(_list_item, entries)]
 
     if result.command:
         lines += ["", "This command repeats the fix:", "", *code_block(result.command, "sh")]
     return "\n".join(lines) + "\n"
+
+
+def _list_item(entry: wording.Entry) -> str:
+    text = " ".join(map(escape_keeping_code, entry.sentences))
+    return f"- **{escape(entry.title)}:** {text}".rstrip()
 
 
 def _patch_section(comparison: Comparison) -> list[str]:
@@ -39,5 +42,7 @@ def _patch_section(comparison: Comparison) -> list[str]:
         lines += ["", "It changes these settings:", "", *code_block(settings, "text")]
 
     diff = "\n".join(line.text for line in diff_lines(comparison.result.diff))
-    notes = [f"- **Note:** {with_code(note)}" for note in wording.patch_sentences(comparison)]
+    notes = [
+        f"- **Note:** {escape_keeping_code(note)}" for note in wording.patch_sentences(comparison)
+    ]
     return [*lines, "", *code_block(diff, "diff"), "", *notes]

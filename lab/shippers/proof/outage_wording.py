@@ -9,14 +9,14 @@ from collections.abc import Iterator
 from lab.core.formatting import NBSP, number
 from lab.shippers.fixes.results import FixResult
 from lab.shippers.proof.comparison import Comparison
-from lab.shippers.proof.return_cost import ReturnCost, measure_return
+from lab.shippers.proof.return_cost import RecoveryCost, measure_recovery
 
 
 def outage_sentences(comparison: Comparison) -> Iterator[str]:
     """Yield how long an outage may last, what the burst has cost, and whether it is a risk."""
     yield from _buffer_sentences(comparison.result)
     yield from _burst_sentences(comparison)
-    if comparison.result.edge_command:
+    if comparison.result.edge_command:  # The result has one only if the shipper has no CPU limit.
         yield _describe_risk(comparison)
 
 
@@ -34,27 +34,29 @@ def _buffer_sentences(result: FixResult) -> Iterator[str]:
 def _burst_sentences(comparison: Comparison) -> Iterator[str]:
     result = comparison.result
     test = comparison.test
-    cost = measure_return(test, result.original, result.patched) if test else None
+    cost = measure_recovery(test, result.original, result.patched) if test else None
     if cost:
-        length = _describe_burst_length(cost, result.rate_bytes_per_s)
-        yield f"When the destination returned in {_describe_burst(cost)} {length}"
+        scenario = f"scenario `{cost.scenario}`"
+        burst = f"When the destination returned in {scenario}, the CPU burst was {_cores(cost)}."
+        yield f"{burst} {_describe_burst_length(cost, result.rate_bytes_per_s)}"
     else:
         yield "The CPU burst at the destination's return was not measured."
 
-    # In the first tests, many shippers share one server, which limits each burst.
+    # That test ran many shippers against one server, which limits each burst. The later test on a
+    # busy node runs only two, so its figure is given too.
     if comparison.busy_test:
-        busy_cost = measure_return(comparison.busy_test, result.original, result.patched)
+        busy_cost = measure_recovery(comparison.busy_test, result.original, result.patched)
         if busy_cost:
-            yield f"In {_describe_burst(busy_cost)}"
+            yield f"In scenario `{busy_cost.scenario}`, the CPU burst was {_cores(busy_cost)}."
 
 
-def _describe_burst(cost: ReturnCost) -> str:
-    patched = f"{number(cost.patched_cores, 'cores')} with the patch"
-    original = f"{number(cost.original_cores)} without it"
-    return f"scenario `{cost.scenario}`, the CPU burst was {patched}, and {original}."
+def _cores(cost: RecoveryCost) -> str:
+    """Return a text such as `1.2 cores with the patch, and 0.3 without it`."""
+    patched = number(cost.patched_cores, "cores")
+    return f"{patched} with the patch, and {number(cost.original_cores)} without it"
 
 
-def _describe_burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
+def _describe_burst_length(cost: RecoveryCost, rate_bytes_per_s: int) -> str:
     if cost.lines_per_s is None:
         return "To estimate its length, the lab needs the scenario `backlog`."
 
@@ -62,14 +64,15 @@ def _describe_burst_length(cost: ReturnCost, rate_bytes_per_s: int) -> str:
     rounded_per_s = float(f"{cost.lines_per_s:.2g}")  # 12,345 becomes 12,000.
     speed = f"at the {rounded_per_s:,.0f} lines a second measured here"
 
-    burst_s = cost.burst_s(rate_bytes_per_s)
+    burst_s = cost.burst_after_hour_s(rate_bytes_per_s)
     if burst_s is None:
         return f"{outage}, it would never catch up {speed}."
     return f"{outage}, it would last about {_rough_duration(burst_s)}, {speed}."
 
 
 def _describe_risk(comparison: Comparison) -> str:
-    if comparison.result.has_cpu_limit is None:
+    is_config_file = comparison.result.has_cpu_limit is None
+    if is_config_file:
         risk = "A config file sets no CPU limit, so the burst can starve its node."
     else:
         risk = "The container has no CPU limit, so the burst can starve its node."

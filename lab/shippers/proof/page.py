@@ -1,12 +1,13 @@
 """Renders the page that compares a patched deployment with its original.
 
-The page has no charts. Its rows link to the reports of the tests, which lie in subfolders.
+The verdicts on the two, which are called *sides*, come from the test that chose the patch and from
+an optional later test on a busy node. Each row links to its chart in the report of such a test.
 """
 
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from lab.shippers.fixes.results import EXIT_CODES
+from lab.shippers.fixes.results import EXIT_CODES, FixResult
 from lab.shippers.proof import wording
 from lab.shippers.proof.comparison import Comparison, diff_lines
 from lab.shippers.results import ShipperTest
@@ -19,11 +20,7 @@ from lab.shippers.template import render_template
 def render_fix_page(comparison: Comparison) -> str:
     """Return the HTML page. The same result always gives the same bytes."""
     result = comparison.result
-    tests = [result.test, result.busy_test]
-    for fix in result.fixes:
-        tests += [pair.test for pair in fix.pairs]
-    reports = {name: f"./{quote(name)}/report.html" for name in tests if name}
-
+    reports = _report_links(result)
     return render_template(
         "fix.html.j2",
         comparison=comparison,
@@ -36,16 +33,24 @@ def render_fix_page(comparison: Comparison) -> str:
     )
 
 
+def _report_links(result: FixResult) -> dict[str, str]:
+    folders = [result.test, result.busy_test]  # The name is empty for a test that did not run.
+    for fix in result.fixes:
+        folders += [pair.test for pair in fix.pairs]
+    return {folder: f"./{quote(folder)}/report.html" for folder in folders if folder}
+
+
 def _rows(comparison: Comparison, reports: Mapping[str, str]) -> list[TableRow]:
     """Return a row for each scenario. One that ran in both tests links to the later test."""
     result = comparison.result
+    tests_by_folder = {result.test: comparison.test, result.busy_test: comparison.busy_test}
     rows = {}
-    for name, test in ((result.test, comparison.test), (result.busy_test, comparison.busy_test)):
+    for folder, test in tests_by_folder.items():
         if test is None:
             continue
 
         sides = [_with_scenarios_of(test, side) for side in comparison.sides]
-        for row in scorecard_rows(test, sides, charts_page=reports[name]):
+        for row in scorecard_rows(test, sides, charts_page=reports[folder]):
             rows[row.scenario.name] = row
     return list(rows.values())
 

@@ -30,51 +30,53 @@ class FixEvidence:
     """Collects what the tests have shown about each fix, by its name.
 
     Args:
-        pairs: the scenarios that lost more without the fix, or in which it ended a harm.
-        harm: the scenarios that are worse than the original in every version with the fix, and
-            not in a version that lacks this fix alone.
+        helped: the counts of each scenario in which a version did worse without the fix.
+        worsened: the scenarios that the fix has made worse than the original.
     """
 
-    pairs: dict[str, list[Pair]] = field(default_factory=dict)
-    harm: dict[str, list[str]] = field(default_factory=dict)
+    helped: dict[str, list[Pair]] = field(default_factory=dict)
+    worsened: dict[str, list[str]] = field(default_factory=dict)
 
-    def add(self, test: str, card: Scorecard, versions: Versions, fixes: Sequence[Fix]) -> None:
-        """Add the evidence from one test, whose scorecard has a verdict on each version."""
+    def add(
+        self, test_name: str, card: Scorecard, versions: Versions, fixes: Sequence[Fix]
+    ) -> None:
         verdicts = {versions[shipper.name]: shipper for shipper in card.shippers}
         for fix in fixes:
-            self._add_help(test, fix, verdicts)
-            self._add_harm(fix, verdicts)
+            self._add_help(test_name, fix, verdicts)
+            self.worsened.setdefault(fix.name, []).extend(_worsened_by(fix, verdicts))
 
     def proven(self) -> frozenset[str]:
         """Return the fixes that have prevented a loss, and have made nothing worse."""
-        helpful = [name for name, pairs in self.pairs.items() if pairs]
-        return frozenset(name for name in helpful if not self.harm.get(name))
+        helpful = [name for name, counts in self.helped.items() if counts]
+        return frozenset(name for name in helpful if not self.worsened.get(name))
 
-    def _add_help(self, test: str, fix: Fix, verdicts: _VerdictsByFixes) -> None:
-        """Keep the first pair for each scenario in which the fix has helped."""
-        pairs = self.pairs.setdefault(fix.name, [])
-        for with_fix, without_fix in _pairs_of(fix, verdicts):
-            known = {pair.scenario for pair in pairs}
-            for better, worse in zip(with_fix.scenarios, without_fix.scenarios, strict=True):
-                pair = _pair_if_helped(test, fix, better, worse)
-                if pair and pair.scenario not in known:
-                    pairs.append(pair)
-
-    def _add_harm(self, fix: Fix, verdicts: _VerdictsByFixes) -> None:
-        original = verdicts[frozenset()]
-        all_with_fix = [verdict for fixes, verdict in verdicts.items() if fix.name in fixes]
-        worse_by_version = [worse_scenarios(verdict, original) for verdict in all_with_fix]
-
-        harm = self.harm.setdefault(fix.name, [])
-        for with_fix, without_fix in _pairs_of(fix, verdicts):
-            worse_anyway = worse_scenarios(without_fix, original)
-            for scenario in worse_scenarios(with_fix, original):
-                is_always_worse = all(scenario in worse for worse in worse_by_version)
-                if is_always_worse and scenario not in worse_anyway:
-                    harm.append(scenario)
+    def _add_help(self, test_name: str, fix: Fix, verdicts: _VerdictsByFixes) -> None:
+        """Keep the first counts of each scenario in which the fix has helped."""
+        helped = self.helped.setdefault(fix.name, [])
+        for with_fix, without_fix in _version_pairs(fix, verdicts):
+            known = {counts.scenario for counts in helped}
+            for new, old in zip(with_fix.scenarios, without_fix.scenarios, strict=True):
+                counts = _counts_if_helped(test_name, fix, with_fix=new, without_fix=old)
+                if counts and counts.scenario not in known:
+                    helped.append(counts)
 
 
-def _pairs_of(
+def _worsened_by(fix: Fix, verdicts: _VerdictsByFixes) -> Iterator[str]:
+    """Yield the scenarios that are worse than in the original because of this fix.
+
+    For example, fix a is to blame if `patched` and `without-b` are worse, but `without-a` is not.
+    """
+    original = verdicts[frozenset()]
+    all_with_fix = [verdict for fixes, verdict in verdicts.items() if fix.name in fixes]
+    worse_by_version = [set(worse_scenarios(verdict, original)) for verdict in all_with_fix]
+
+    for with_fix, without_fix in _version_pairs(fix, verdicts):
+        blamed = set.intersection(*worse_by_version) - set(worse_scenarios(without_fix, original))
+        in_order = worse_scenarios(with_fix, original)
+        yield from (scenario for scenario in in_order if scenario in blamed)
+
+
+def _version_pairs(
     fix: Fix, verdicts: _VerdictsByFixes
 ) -> Iterator[tuple[ShipperVerdict, ShipperVerdict]]:
     """Yield each version with the fix, and the version that differs only in lacking it."""
@@ -84,26 +86,27 @@ def _pairs_of(
             yield verdict, verdicts[other_fixes]
 
 
-def _pair_if_helped(
-    test: str, fix: Fix, with_fix: ScenarioVerdict, without_fix: ScenarioVerdict
+def _counts_if_helped(
+    test_name: str, fix: Fix, with_fix: ScenarioVerdict, without_fix: ScenarioVerdict
 ) -> Pair | None:
     """Return the counts of one scenario, if the fix is meant for it and has helped in it."""
-    if without_fix.original not in fix.scenarios:
+    if without_fix.base_scenario not in fix.scenarios:
         return None
     if not (with_fix.happened and without_fix.happened and with_fix.count and without_fix.count):
         return None
 
-    prevented_harm = "" if with_fix.harm else without_fix.harm
-    if not prevented_harm and not loses_more(without_fix, than=with_fix):
+    has_ended_harm = bool(without_fix.harm) and not with_fix.harm
+    if not has_ended_harm and not loses_more(without_fix, than=with_fix):
         return None
     return Pair(
         scenario=without_fix.scenario,
         missing_with=with_fix.count.missing,
         missing_without=without_fix.count.missing,
         stuck_without=without_fix.count.stuck,
-        harm_without=prevented_harm,
+        harm_without=without_fix.harm if has_ended_harm else "",
+        # A sure loss in a scenario that has happened is unknown only if the machine lacked CPU.
         saturated=without_fix.outcome == "unknown",
-        test=test,
+        test=test_name,
     )
 
 
@@ -122,13 +125,16 @@ def second_versions(fixes: Sequence[Fix], evidence: FixEvidence) -> Versions:
     proven = evidence.proven()
     versions = {ORIGINAL: frozenset[str](), PATCHED: proven}
     for fix in fixes:
-        if fix.name not in proven and not evidence.harm.get(fix.name):
+        if fix.name not in proven and not evidence.worsened.get(fix.name):
             versions[f"with-{fix.name}"] = proven | {fix.name}
     return _distinct(versions)
 
 
 def best_version(card: Scorecard, versions: Versions, evidence: FixEvidence) -> str:
-    """Return the version with the most fixes, all proven. Among equals, it loses the least."""
+    """Return the version with the most fixes, all proven.
+
+    Ties go to the version with the fewest failed scenarios, and then the fewest missing lines.
+    """
 
     def rank(shipper: ShipperVerdict) -> tuple[int, int, int]:
         failures = sum(verdict.outcome == "failed" for verdict in shipper.scenarios)
@@ -141,7 +147,6 @@ def best_version(card: Scorecard, versions: Versions, evidence: FixEvidence) -> 
 
 
 def _distinct(versions: Versions) -> Versions:
-    """Keep only the first of the versions that have the same fixes."""
     first_names: dict[frozenset[str], str] = {}
     for name, fixes in versions.items():
         first_names.setdefault(fixes, name)

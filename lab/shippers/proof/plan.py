@@ -1,10 +1,10 @@
 """Finds the fixes that `lab shipper fix` will try, and checks that they can be written.
 
 A *fix* is a set of config edits, and a *version* is the user's deployment with some of the fixes.
-Planning needs no cluster. `FixPlan` later builds each test that `run` asks for, and the patch.
+With `--from`, an *earlier test* says which scenarios need a fix. Planning needs no cluster.
 """
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
@@ -42,30 +42,62 @@ from lab.shippers.scenarios.table import BUSY_NODE
 
 
 @dataclass(frozen=True, slots=True)
+class _Patcher:
+    """Finds the fixes for a config, and turns them into a patch of the user's files.
+
+    `user_lines` has the lines that the user wrote around a vendor's chart, if the input is one.
+    """
+
+    request: FixRequest
+    helm: FindProgram
+    kubectl: FindProgram
+    user_lines: list[str] | None
+
+    def fixes_for(self, config: ShipperConfig) -> list[Fix]:
+        return find_fixes(
+            config,
+            user_lines=self.user_lines,
+            allowed=self.request.choices(),
+            writers=self.request.test.writers,
+            empty_dir=self.request.empty_dir,
+        )
+
+    def patch(self, fixes: Sequence[Fix]) -> Patch:
+        names = {fix.name for fix in fixes}
+
+        def find_edits(config: ShipperConfig) -> list[Edit]:
+            return edits_of(fix for fix in self.fixes_for(config) if fix.name in names)
+
+        source = self.request.source
+        return make_patch(
+            source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits
+        )
+
+
+@dataclass(frozen=True, slots=True)
 class FixPlan:
-    """Holds the checked input of a fix.
+    """Holds what `lab shipper fix` will try, and builds its tests and its patch.
 
     Args:
-        request: the arguments. If they name no scenarios, they have those of the stored test.
+        request: the arguments. If they name no scenarios, they have those of the earlier test.
         draft: the input as the user wrote it.
         original: the input as `lab shipper test` would install it.
-        fixes: the fixes for the chosen scenarios, or for those that the stored test has failed.
-        selection: the scenarios in which all versions run.
-        stored_name: the deployment's name in the test of `--from`, or "" without that option.
-        helm: returns the path of helm.
-        kubectl: returns the path of kubectl.
-        find_fixes: returns all fixes for a config, under the user's options such as `--allow`.
+        original_test: a test of the original alone, with the scenarios in which all versions run.
+        fixes: the fixes for those scenarios, unless the earlier test has passed them.
+        earlier_name: the deployment's name in the earlier test, or "" without `--from`.
     """
 
     request: FixRequest
     draft: Draft
     original: Deployment
+    original_test: PlannedTest
     fixes: Sequence[Fix]
-    selection: ScenarioSelection
-    stored_name: str
-    helm: FindProgram
-    kubectl: FindProgram
-    find_fixes: Callable[[ShipperConfig], list[Fix]]
+    earlier_name: str
+    patcher: _Patcher
+
+    @property
+    def selection(self) -> ScenarioSelection:
+        return self.original_test.selection
 
     @property
     def candidates(self) -> list[Fix]:
@@ -75,7 +107,6 @@ class FixPlan:
 
     @property
     def command(self) -> str:
-        """Return the command that repeats the fix, without secrets."""
         return self.original.redact(self.request.command())
 
     @property
@@ -85,25 +116,18 @@ class FixPlan:
         With all versions side by side, that scenario would overload a small machine.
         """
         test = self.request.test
-        names_its_scenarios = test.scenarios and not test.thorough and not self.request.stored
-        if test.quick or names_its_scenarios:
+        if test.quick or BUSY_NODE in self.selection.scenarios:
             return False
-        return BUSY_NODE not in self.selection.scenarios
 
-    def has_cpu_limit(self) -> bool | None:
-        """Return whether the shipper's container has a CPU limit, or None for a config file."""
-        if self.draft.kind == "config":
-            return None
+        # A user who lists scenarios wants only those. With `--from`, the list may be the lab's.
+        return not test.scenarios or test.thorough or self.request.stored is not None
 
-        container = read_config(self.draft, self.request.source).container
-
-        resources = container.spec.get("resources") or {}
-        limits = resources.get("limits") or {}
-        return bool(limits.get("cpu"))
+    def read_config(self) -> ShipperConfig:
+        return read_config(self.draft, self.request.source)
 
     def version_note(self, fixes: Sequence[Fix]) -> str:
         """Name the program version that the fixes need, unless the lab runs the user's version."""
-        config = read_config(self.draft, self.request.source)
+        config = self.read_config()
         image = self.request.source.image or config.image or self.original.images[0]
         tested_image = self.original.stand_in_images.get(image, image)
         return version_note(config, fixes, tested_image)
@@ -115,104 +139,59 @@ class FixPlan:
             Refused: the files cannot express it, it depends on a guessed name, or the files have
                 changed since the plan was made.
         """
-        source = self.request.source
-        current = self._adapt(read_input(source, self.helm, self.kubectl))
-        if current.digest != self.original.digest:
+        current = read_input(self.request.source, self.patcher.helm, self.patcher.kubectl)
+        if _to_deployment(current, self.request).digest != self.original.digest:
             cause = "it has changed since the tests began"
             raise Refused(f"patch {self.draft.label}", cause, "run the command again")
 
-        find_edits = partial(self._find_edits, {fix.name for fix in fixes})
-        patch = make_patch(
-            source, edits_of(fixes), helm=self.helm, kubectl=self.kubectl, find_edits=find_edits
-        )
+        patch = self.patcher.patch(fixes)
         notes = map(self.original.redact, values_notes(self.request, self.draft, patch))
         return replace(patch, notes=(*notes, *patch.notes))
 
-    def busy_test_of(
-        self, name: str, fixes: frozenset[str], repeated: Collection[str]
-    ) -> PlannedTest:
-        """Return the test of the original and one version, in `repeated` and on a busy node."""
-        scenarios = [scenario for scenario in self.selection.scenarios if scenario.name in repeated]
-        scenarios.append(replace(BUSY_NODE, decided_by=name))
-        selection = replace(self.selection, scenarios=scenarios, named=())
-        return replace(self, selection=selection).test_of({ORIGINAL: frozenset(), name: fixes})
-
     def test_of(self, versions: Versions) -> PlannedTest:
-        """Return the test that runs these versions side by side."""
-        deployments = [self._deployment_of(name, fixes) for name, fixes in versions.items()]
-        request = replace(self.request.test, inputs=[self.request.source] * len(versions))
-        return replace(plan_deployments(request, deployments, self.selection), command=self.command)
+        return self._plan_test(versions, self.selection)
 
-    def _find_edits(self, names: Collection[str], config: ShipperConfig) -> list[Edit]:
-        return edits_of(fix for fix in self.find_fixes(config) if fix.name in names)
+    def busy_test_of(
+        self, name: str, fix_names: frozenset[str], scenarios_to_repeat: Collection[str]
+    ) -> PlannedTest:
+        """Return the test of the original and the version `name` on a busy node."""
+        selected = self.selection.scenarios
+        repeated = [scenario for scenario in selected if scenario.name in scenarios_to_repeat]
+        busy_node = replace(BUSY_NODE, decided_by=name)  # Do not wait long for the original.
+        selection = replace(self.selection, scenarios=[*repeated, busy_node], named=())
+        return self._plan_test({ORIGINAL: frozenset(), name: fix_names}, selection)
 
-    def _deployment_of(self, name: str, fixes: frozenset[str]) -> Deployment:
+    def _plan_test(self, versions: Versions, selection: ScenarioSelection) -> PlannedTest:
+        deployments = [self._build_version(name, fix_names) for name, fix_names in versions.items()]
+
+        # A request has an input for each deployment, and all versions come from the same one.
+        request = replace(self.request.test, inputs=[self.request.source for _ in deployments])
+        test = plan_deployments(request, deployments, selection)
+        return replace(test, command_override=self.command)
+
+    def _build_version(self, name: str, fix_names: frozenset[str]) -> Deployment:
         source = self.request.source
-        edits = edits_of(fix for fix in self.candidates if fix.name in fixes)
+        edits = edits_of(fix for fix in self.candidates if fix.name in fix_names)
         edited = apply_edits(self.draft, source, edits)
-        version = self._adapt(separate_copy(edited, source, name))
-
-        # Only the original's images were checked, so a version reuses their replacement images.
-        stand_ins = self.original.stand_in_images
-        notes = dict.fromkeys(version.substitutions)  # This keeps each note once, in order.
-        for note in self.original.substitutions:
-            if any(image in note for image in stand_ins):
-                notes.setdefault(note)
-        return replace(version, substitutions=tuple(notes), stand_in_images=stand_ins)
-
-    def _adapt(self, draft: Draft) -> Deployment:
-        """Turn the user's objects into those that the lab installs."""
-        writers = self.request.test.writers
-        return adapt_draft(copy_draft(draft), self.request.source, writers=writers)
+        version = _to_deployment(separate_copy(edited, source, name), self.request)
+        return _with_stand_in_images(version, self.original)
 
 
 def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False) -> FixPlan:
-    """Read the input, find its fixes, and print the plan.
+    """Read the input, find its fixes, check that they can be tested, and print the plan.
 
     Raises:
-        Refused: the lab cannot test or patch this input, or the stored test is of another one.
+        Refused: the lab cannot test or patch this input, or the earlier test is of another one.
     """
-    source = request.source
-    helm = partial(ensure_helm, console)
-    kubectl = partial(ensure_kubectl, console)
-    with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
-        draft = read_input(source, helm, kubectl)
-    original = _patchable_deployment(draft, request)
-
-    earlier = None
-    if request.stored:
-        earlier = read_earlier_test(request.stored, request.test, original)
-        request = replace(request, test=earlier.request)
-
-    config = read_config(draft, source)
-    find = partial(
-        find_fixes,
-        user_lines=read_user_lines(source, draft, files_read),
-        allowed=request.choices(),
-        writers=request.test.writers,
-        empty_dir=request.empty_dir,
-    )
-    all_fixes = find(config)
-
-    selection = select_scenarios(request.test)
-    if earlier is None or earlier.open_scenarios:
-        selection = with_harm_scenarios(selection, request, original, all_fixes)
-    test = plan_deployments(request.test, [original], selection)
-    fixes = _fixes_for(test, all_fixes, earlier)
-
-    (original,), image_lines = shipper_input.with_checked_images([original], dry_run=dry_run)
-    stored_name = earlier.shipper_name if earlier else ""
-    plan = FixPlan(request, draft, original, fixes, selection, stored_name, helm, kubectl, find)
+    unchecked = _load_plan(request, console)
+    checked, image_lines = shipper_input.with_checked_images([unchecked.original], dry_run=dry_run)
+    plan = replace(unchecked, original=checked[0])
 
     # Refuse now, and not after the tests, if a fix cannot be written or a version cannot run.
     patch = plan.patch(plan.candidates) if plan.candidates else None
     plan.test_of(first_versions(plan.candidates))
 
-    rows = image_rows(image_lines)
-    if patch and plan.has_busy_test:
-        scenario = f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s)"
-        rows.append(PlanRow("Last test", f"{scenario}, with the original and the patch"))
-    plan_screen = PlanScreen(request, replace(test, command=plan.command), fixes, rows, config)
+    plan_screen = _plan_screen(plan, image_lines)
     if dry_run:
         plan_screen.print_dry_run(console, patch, plan.version_note(plan.candidates))
     else:
@@ -220,18 +199,77 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
     return plan
 
 
-def _patchable_deployment(draft: Draft, request: FixRequest) -> Deployment:
-    deployment = adapt_draft(copy_draft(draft), request.source, writers=request.test.writers)
+def _load_plan(given: FixRequest, console: LabConsole) -> FixPlan:
+    """Read the input and the earlier test, and choose the scenarios and the fixes."""
+    helm = partial(ensure_helm, console)
+    kubectl = partial(ensure_kubectl, console)
+    with overlaid({}) as files_read:  # An empty overlay only records the files that are read.
+        draft = read_input(given.source, helm, kubectl)
+    original = _to_deployment(draft, given)
+    _require_patchable(original, draft.label)
+
+    earlier = read_earlier_test(given.stored, given.test, original) if given.stored else None
+    request = replace(given, test=earlier.request) if earlier else given
+
+    config = read_config(draft, request.source)
+    patcher = _Patcher(request, helm, kubectl, read_user_lines(request.source, draft, files_read))
+    all_fixes = patcher.fixes_for(config)
+
+    # If the earlier test leaves nothing to fix, there is no patch whose harm must be tested.
+    selection = select_scenarios(request.test)
+    if earlier is None or earlier.scenarios_to_fix:
+        selection = with_harm_scenarios(selection, request, original, all_fixes)
+    test = plan_deployments(request.test, [original], selection)
+
+    return FixPlan(
+        request=request,
+        draft=draft,
+        original=original,
+        original_test=test,
+        fixes=_relevant_fixes(all_fixes, test, earlier),
+        earlier_name=earlier.shipper_name if earlier else "",
+        patcher=patcher,
+    )
+
+
+def _plan_screen(plan: FixPlan, image_lines: Sequence[str]) -> PlanScreen:
+    rows = image_rows(image_lines)
+    if plan.candidates and plan.has_busy_test:
+        scenario = f"{BUSY_NODE.name} (about {BUSY_NODE.duration_s:.0f} s)"
+        rows.append(PlanRow("Last test", f"{scenario}, with the original and the patch"))
+
+    test = replace(plan.original_test, command_override=plan.command)
+    return PlanScreen(plan.request, test, plan.fixes, rows, plan.read_config())
+
+
+def _to_deployment(draft: Draft, request: FixRequest) -> Deployment:
+    return adapt_draft(copy_draft(draft), request.source, writers=request.test.writers)
+
+
+def _require_patchable(deployment: Deployment, label: str) -> None:
     if deployment.program not in PATCHED_PROGRAMS:
         cause = f"the lab edits only the configs of {', '.join(PATCHED_PROGRAMS)}"
         advice = "lab shipper test shows its losses, and prints advice for syslog-ng"
-        raise Refused(f"fix {draft.label}", cause, advice)
-    return deployment
+        raise Refused(f"fix {label}", cause, advice)
 
 
-def _fixes_for(test: PlannedTest, fixes: Sequence[Fix], earlier: EarlierTest | None) -> list[Fix]:
+def _relevant_fixes(
+    fixes: Sequence[Fix], test: PlannedTest, earlier: EarlierTest | None
+) -> list[Fix]:
     """Return the fixes for the test's scenarios, except accepted ones and those passed earlier."""
-    scenarios = {scenario.original for scenario in chain(*test.rounds)} - set(test.accepted)
+    scenarios = {scenario.base_name for scenario in chain(*test.rounds)} - set(test.accepted_names)
     if earlier:
-        scenarios &= earlier.open_scenarios
+        scenarios &= earlier.scenarios_to_fix
     return [fix for fix in fixes if scenarios.intersection(fix.scenarios)]
+
+
+def _with_stand_in_images(version: Deployment, original: Deployment) -> Deployment:
+    """Give a version the images that replace the original's, since only those were checked."""
+    stand_ins = original.stand_in_images
+
+    # The notes are plain sentences, so those on a replaced image are recognized by its name.
+    def names_stand_in(note: str) -> bool:
+        return any(image in note for image in stand_ins)
+
+    notes = [*version.substitutions, *filter(names_stand_in, original.substitutions)]
+    return replace(version, substitutions=tuple(dict.fromkeys(notes)), stand_in_images=stand_ins)

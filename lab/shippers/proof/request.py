@@ -50,6 +50,7 @@ class FixRequest:
         return self.test.inputs[0]
 
     def choices(self) -> list[Choice]:
+        """Parse `--allow`, and return the drawbacks that the user accepts."""
         names = []
         for text in self.allow:
             names += [name.strip().lower() for name in text.split(",")]
@@ -64,14 +65,13 @@ class FixRequest:
         return [choice for choice in CHOICES if choice in names]
 
     def allows(self, fix: Fix) -> bool:
-        """Return whether the user accepts all drawbacks of a fix."""
         return set(fix.choices) <= set(self.choices())
 
     def rate_bytes_per_s(self) -> int:
-        return parse_bytes("--rate", self.rate.strip().removesuffix("/s")) or 1
+        return parse_bytes("--rate", self.rate.strip().removesuffix("/s"))
 
     def command(self) -> str:
-        """Return the command that repeats the fix, without the values of `--set`."""
+        """Return the command that repeats the fix, without `--write` and the values of `--set`."""
         options = []
         for choice in self.choices():
             options += ["--allow", choice]
@@ -82,5 +82,5 @@ class FixRequest:
         if self.stored:
             options += ["--from", str(self.stored)]
 
-        command = self.test.command().replace("lab shipper test", "lab shipper fix", 1)
+        command = self.test.command("fix")
         return f"{command} {shlex.join(options)}".rstrip()

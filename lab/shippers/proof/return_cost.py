@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import NamedTuple
 
-from lab.shippers.results import ShipperOutcome, ShipperTest
+from lab.shippers.results import LinesSample, ShipperOutcome, ShipperTest
 
-OUTAGE_S = 3600.0
+HOUR_S = 3600.0
 LINE_BYTES = 280
 """This is the average size of the lines in the scenario `backlog`."""
 BACKLOG_LINES_MIN = 20_000
@@ -29,23 +29,24 @@ class _Progress(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class ReturnCost:
-    """Holds what was measured after the outage that left the patched shipper the largest backlog.
+class RecoveryCost:
+    """Holds what was measured after one outage.
 
     Args:
-        scenario: the scenario with that outage.
         original_cores: the original's highest CPU use after it.
         patched_cores: the patched shipper's highest CPU use after it.
+        backlog_lines: the lines that the patched shipper delivered after it.
         lines_per_s: the patched shipper's highest speed, or None if the backlog was too small.
     """
 
     scenario: str
     original_cores: float
     patched_cores: float
+    backlog_lines: int
     lines_per_s: float | None
 
-    def burst_s(self, rate_bytes_per_s: float) -> float | None:
-        """Return how long the shipper needs for the backlog of an outage of `OUTAGE_S`.
+    def burst_after_hour_s(self, rate_bytes_per_s: float) -> float | None:
+        """Return how long the shipper needs for the backlog of an hour's outage.
 
         Return None if its speed is unknown, or if it cannot outpace the newly written lines.
         """
@@ -53,37 +54,46 @@ class ReturnCost:
         if self.lines_per_s is None or self.lines_per_s <= written_lines_per_s:
             return None
 
-        backlog_lines = OUTAGE_S * written_lines_per_s
-        return backlog_lines / (self.lines_per_s - written_lines_per_s)
+        lines_of_an_hour = HOUR_S * written_lines_per_s
+        return lines_of_an_hour / (self.lines_per_s - written_lines_per_s)
 
 
-def measure_return(test: ShipperTest, original: str, patched: str) -> ReturnCost | None:
+def measure_recovery(test: ShipperTest, original: str, patched: str) -> RecoveryCost | None:
     """Return the cost for the two named shippers, or None if no outage has a burst for both."""
-    backlogs: dict[ReturnCost, int] = {}
-    for scenario, result in test.results.items():
-        marks = [mark for mark in test.marks if scenario in mark.scenarios]
-        outage_ends_s = [mark.until_s for mark in marks if mark.until_s]
-        original_cores = _burst_cores(result.shippers.get(original))
-        patched_cores = _burst_cores(result.shippers.get(patched))
-        if not outage_ends_s or original_cores is None or patched_cores is None:
-            continue
+    costs = [_measure_scenario(test, scenario, original, patched) for scenario in test.results]
+    return max(filter(None, costs), key=attrgetter("backlog_lines"), default=None)
 
-        samples = test.lines.get(scenario, ())
-        progress = [_Progress(sample.at_s, sample.arrived.get(patched, 0)) for sample in samples]
-        last_in_outage = max(0, _first_index_from(progress, max(outage_ends_s)) - 1)
-        burst = progress[last_in_outage:]
 
-        backlog = burst[-1].lines - burst[0].lines if burst else 0
-        speed = _top_speed(burst) if backlog >= BACKLOG_LINES_MIN else None
-        backlogs[ReturnCost(scenario, original_cores, patched_cores, speed)] = backlog
-    return max(backlogs, key=lambda cost: backlogs[cost], default=None)
+def _measure_scenario(
+    test: ShipperTest, scenario: str, original: str, patched: str
+) -> RecoveryCost | None:
+    # A mark labels a fault in the charts. Only the mark of an outage has an end.
+    marks = [mark for mark in test.marks if scenario in mark.scenarios]
+    outage_ends_s = [mark.until_s for mark in marks if mark.until_s]
+    outcomes = test.results[scenario].shippers
+    original_cores = _burst_cores(outcomes.get(original))
+    patched_cores = _burst_cores(outcomes.get(patched))
+    if not outage_ends_s or original_cores is None or patched_cores is None:
+        return None
+
+    burst = _progress_since(max(outage_ends_s), test.lines.get(scenario, ()), patched)
+    backlog_lines = burst[-1].lines - burst[0].lines if burst else 0
+    speed = _top_speed(burst) if backlog_lines >= BACKLOG_LINES_MIN else None
+    return RecoveryCost(scenario, original_cores, patched_cores, backlog_lines, speed)
 
 
 def _burst_cores(outcome: ShipperOutcome | None) -> float | None:
     """Return a shipper's highest CPU use after an outage, or None if its burst had not begun."""
-    if outcome is None or (outcome.count.still_arriving and not outcome.count.whole):
+    if outcome is None:
         return None
-    return outcome.cost.burst_cores
+    nothing_arrived_yet = outcome.count.still_arriving and outcome.count.whole == 0
+    return None if nothing_arrived_yet else outcome.cost.burst_cores
+
+
+def _progress_since(at_s: float, samples: Sequence[LinesSample], shipper: str) -> list[_Progress]:
+    progress = [_Progress(sample.at_s, sample.arrived.get(shipper, 0)) for sample in samples]
+    last_before = max(0, _first_index_from(progress, at_s) - 1)
+    return progress[last_before:]
 
 
 def _top_speed(progress: Sequence[_Progress]) -> float | None:

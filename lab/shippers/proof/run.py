@@ -3,9 +3,13 @@
 A *fix* is a set of config edits against lost log lines, and a *version* is the user's deployment
 with some of the fixes. There are up to three tests, each of which runs versions side by side:
 
-1. The first runs versions with and without each fix.
-2. If that leaves doubts, a second runs only the fixes that helped.
+1. The first runs the original, all fixes together, and all but one for each fix. A fix is *proven*
+   if it loses fewer lines and makes nothing worse.
+2. A second runs the proven fixes, if several others are unproven.
 3. The last checks that the best version also works on a node with many busy pods.
+
+A scenario that was worse or had no result is *doubtful*. The last test repeats such scenarios if it
+can, and otherwise they are a reason for the second test.
 """
 
 import shutil
@@ -44,15 +48,16 @@ def run_fix(plan: FixPlan, out: Path | None, console: LabConsole) -> Path:
     """
     with run_folder(FOLDER_NAME, out, Path("runs"), SystemClock()) as folder:
         run = _FixRun(plan, folder, console)
-        if plan.request.stored and not plan.candidates:
-            result = run.copy_earlier_test(plan.request.stored)
+        earlier_test = plan.request.stored
+        if earlier_test and not plan.candidates:
+            result = run.copy_earlier_test(earlier_test)
         else:
             result = run.test_and_patch()
         write_atomically(folder / RESULT_FILE, result.model_dump_json(indent=2) + "\n")
     return folder
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class _FixRun:
     """Runs each test in a subfolder of `folder`, and collects the evidence on each fix."""
 
@@ -64,12 +69,12 @@ class _FixRun:
     def copy_earlier_test(self, earlier: Path) -> FixResult:
         """Take the result from the test of `--from`, because there is no fix to try."""
         shutil.copytree(earlier, self.folder / FIRST_TEST)
-        original = judge_folder(self.folder / FIRST_TEST).scorecard.shipper(self.plan.stored_name)
+        original = judge_folder(self.folder / FIRST_TEST).scorecard.shipper(self.plan.earlier_name)
         unchanged = BestVersion(FIRST_TEST, frozenset(), original, patched=original)
         return fix_result(self.plan, unchanged, self.evidence)
 
     def test_and_patch(self) -> FixResult:
-        first = self._find_best(FIRST_TEST, pairs.first_versions(self.plan.candidates))
+        first = self._test_versions(FIRST_TEST, pairs.first_versions(self.plan.candidates))
 
         best = first
         doubtful_scenarios = []
@@ -85,14 +90,15 @@ class _FixRun:
         return self._store_patch(result, best, first) if best.is_offered else result
 
     def _needs_second_test(self, first: BestVersion) -> bool:
-        # The first test leaves out one fix at a time. With several unproven fixes, the version with
-        # only the proven ones has not run yet, and two fixes may have hidden each other's effect.
+        # If fixes A and B prevent the same loss, leaving out either changes nothing, so both stay
+        # unproven. The version without both has not run yet.
         unproven_count = len(self.plan.candidates) - len(self.evidence.proven())
         if unproven_count > 1 and first.original.outcome in ("failed", "unknown"):
             return True
 
-        busy_test_can_repeat = self.plan.has_busy_test and bool(first.fixes)
-        return first.is_doubtful and not busy_test_can_repeat
+        if self.plan.has_busy_test and first.fixes:  # That test repeats the doubtful scenarios.
+            return False
+        return first.is_doubtful
 
     def _run_second_test(self, first: BestVersion) -> BestVersion:
         versions = pairs.second_versions(self.plan.candidates, self.evidence)
@@ -102,7 +108,7 @@ class _FixRun:
         self.console.line(
             "", "The first test has not proven a patch, so a second one runs the fixes that helped."
         )
-        return self._find_best(SECOND_TEST, versions)
+        return self._test_versions(SECOND_TEST, versions)
 
     def _run_busy_test(self, best: BestVersion, also_repeat: Sequence[str]) -> BestVersion:
         self.console.line(
@@ -116,13 +122,13 @@ class _FixRun:
         patched = with_busy_node(best.patched, card.shipper(name))
         return replace(best, original=original, patched=patched, busy_test=BUSY_TEST)
 
-    def _find_best(self, test: str, versions: pairs.Versions) -> BestVersion:
-        """Run a test of these versions, add its evidence, and return the best one."""
-        card = self._run_test(test, self.plan.test_of(versions))
-        self.evidence.add(test, card, versions, self.plan.candidates)
+    def _test_versions(self, subfolder: str, versions: pairs.Versions) -> BestVersion:
+        card = self._run_test(subfolder, self.plan.test_of(versions))
+        self.evidence.add(subfolder, card, versions, self.plan.candidates)
 
         name = pairs.best_version(card, versions, self.evidence)
-        return BestVersion(test, versions[name], card.shipper(pairs.ORIGINAL), card.shipper(name))
+        original = card.shipper(pairs.ORIGINAL)
+        return BestVersion(subfolder, versions[name], original, patched=card.shipper(name))
 
     def _run_test(self, subfolder: str, test: PlannedTest) -> Scorecard:
         names = ", ".join(deployment.name for deployment in test.deployments)
@@ -145,7 +151,7 @@ class _FixRun:
         if not self.plan.request.write:
             return result
         try:
-            write_patch(patch)
+            write_patch(patch)  # This edits the user's files.
         except Refused as error:  # A file may have been edited during the tests.
             self.console.error(error)
             return result

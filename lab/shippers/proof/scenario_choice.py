@@ -13,11 +13,14 @@ from lab.logs.deployment import Deployment
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import ScenarioSelection
-from lab.shippers.proof.judge import COMPARED_SCENARIO
+from lab.shippers.proof.judge import REJECTED_FIELD_SCENARIO
 from lab.shippers.proof.request import FixRequest
-from lab.shippers.results import Plan
+from lab.shippers.results import NOT_RUN_ROUND, Plan
+from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.table import BUSY_NODE, HARM_SCENARIOS, SCENARIOS, find_scenarios
 from lab.shippers.scorecard.stored import judge_folder
+
+_ADVICE = "give the same input as then, or leave --from out"
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,43 +30,48 @@ class EarlierTest:
     Args:
         shipper_name: the deployment's name in that test.
         request: the user's request. If that selects no scenarios, it has those of the test.
-        open_scenarios: the scenarios that may still need a fix.
+        scenarios_to_fix: the scenarios that may still need a fix.
     """
 
     shipper_name: str
     request: ShipperRequest
-    open_scenarios: set[str]
+    scenarios_to_fix: set[str]
 
 
 def read_earlier_test(folder: Path, request: ShipperRequest, original: Deployment) -> EarlierTest:
-    """Read the test of `--from`.
+    """Read the test of `--from`. An incomplete one, or one of other files, raises `Refused`."""
+    earlier = judge_folder(folder)
+    plan = earlier.test.plan
+    names = [shipper.name for shipper in plan.shippers if shipper.digest == original.digest]
+    if not names:
+        raise Refused(f"reuse {folder}", "that test had other files or options", _ADVICE)
+    if earlier.scorecard.reasons:
+        raise Refused(f"reuse {folder}", "that test is incomplete", _ADVICE)
 
-    Raises:
-        Refused: the test is incomplete, or is not of this deployment.
-    """
-    _, test, card = judge_folder(folder)
-    names = [shipper.name for shipper in test.plan.shippers if shipper.digest == original.digest]
-    if not names or card.reasons:
-        cause = "that test is incomplete" if names else "that test had other files or options"
-        raise Refused(f"reuse {folder}", cause, "give the same input as then, or leave --from out")
-
-    shipper = card.shipper(names[0])
+    shipper = earlier.scorecard.shipper(names[0])
     verdicts = shipper.scenarios
-    failed = {verdict.original for verdict in verdicts if verdict.outcome in ("failed", "unknown")}
-    passed = {verdict.original for verdict in verdicts} - failed
-    open_scenarios = {scenario.name for scenario in SCENARIOS} - passed
+    not_passed = [verdict for verdict in verdicts if verdict.outcome in ("failed", "unknown")]
+    unsettled = {verdict.base_scenario for verdict in not_passed}
+    settled = {verdict.base_scenario for verdict in verdicts} - unsettled
+    to_fix = {scenario.name for scenario in SCENARIOS} - settled
 
+    # The user's own selection may have scenarios that the earlier test did not run.
     if request.scenarios or request.quick or request.thorough:
-        return EarlierTest(shipper.name, request, open_scenarios)
-    repetition = _with_scenarios_of(test.plan, request)
-    return EarlierTest(shipper.name, repetition, open_scenarios if failed else set())
+        return EarlierTest(shipper.name, request, to_fix)
+
+    # Otherwise that test is repeated. If it has passed, nothing needs a fix.
+    return EarlierTest(shipper.name, _repeat_of(plan, request), to_fix if unsettled else set())
 
 
-def _with_scenarios_of(plan: Plan, request: ShipperRequest) -> ShipperRequest:
-    built_in = {scenario.name for scenario in SCENARIOS if scenario != BUSY_NODE}
-    ran = dict.fromkeys(scenario.original for scenario in plan.scenarios if scenario.round)
-    scenarios = [name for name in ran if name in built_in]
-    accepted = [name for name in plan.accepted if name in built_in]
+def _repeat_of(plan: Plan, request: ShipperRequest) -> ShipperRequest:
+    """Return the request with the built-in scenarios that an earlier test has run.
+
+    A history does not store a scenario's file, and the busy node has a test of its own.
+    """
+    repeatable = {scenario.name for scenario in SCENARIOS if scenario != BUSY_NODE}
+    ran = [scenario.base_name for scenario in plan.scenarios if scenario.round != NOT_RUN_ROUND]
+    scenarios = [name for name in dict.fromkeys(ran) if name in repeatable]
+    accepted = [name for name in plan.accepted if name in repeatable]
     return replace(request, scenarios=scenarios, accept=request.accept or accepted)
 
 
@@ -71,22 +79,27 @@ def with_harm_scenarios(
     chosen: ScenarioSelection, request: FixRequest, original: Deployment, fixes: Sequence[Fix]
 ) -> ScenarioSelection:
     """Return the chosen scenarios together with those in which a patch can do harm."""
-    added = find_scenarios(HARM_SCENARIOS)
-    accepted = list(chosen.accepted)
-    if "block-outputs" in request.choices():  # The user accepts that a dead output blocks others.
-        accepted += find_scenarios(["dead-output"])
-
-    # Endless retries must not lose more than the original if the server rejects lines for good.
-    (compared,) = find_scenarios([COMPARED_SCENARIO])
-    has_retries = any(fix.name == "endless-retries" and fix.edits for fix in fixes)
-    needs_comparison = has_retries and compared not in chosen.scenarios
-    if needs_comparison and not compared.why_not_applicable(original):
-        added.append(compared)
-        accepted.append(compared)
+    only_compared = _comparison_scenarios(chosen, original, fixes)
 
     # Unless the user has named the busy node, it is left to the last test.
     scenarios = list(chosen.scenarios)
     if BUSY_NODE not in chosen.named:
         scenarios = [scenario for scenario in scenarios if scenario != BUSY_NODE]
+    added = [*find_scenarios(HARM_SCENARIOS), *only_compared]
     scenarios += [scenario for scenario in added if scenario not in scenarios]
-    return replace(chosen, scenarios=scenarios, accepted=accepted)
+
+    accepted = list(chosen.accepted)
+    if "block-outputs" in request.choices():  # The user accepts that a dead output blocks others.
+        accepted += find_scenarios(["dead-output"])
+    return replace(chosen, scenarios=scenarios, accepted=[*accepted, *only_compared])
+
+
+def _comparison_scenarios(
+    chosen: ScenarioSelection, original: Deployment, fixes: Sequence[Fix]
+) -> list[Scenario]:
+    """Return the scenarios in which any version loses lines, but a patch must not lose more."""
+    # Endless retries can make the loss larger if the server rejects lines for good.
+    if not any(fix.name == "endless-retries" and fix.edits for fix in fixes):
+        return []
+    (scenario,) = find_scenarios([REJECTED_FIELD_SCENARIO])
+    return [scenario] if scenario not in chosen.scenarios and scenario.applies_to(original) else []

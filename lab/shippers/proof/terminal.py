@@ -36,6 +36,8 @@ PATH_LINES = 2
 """These lines stay free for the paths of the report and the summary, which are printed last."""
 _LINES_AROUND_ROWS = 4
 """The table has a blank line and a head above its rows, and up to two remarks below them."""
+_FIRST_NOTE_LINES = 2
+"""A blank line and the first line of the notes are printed even if there is no room."""
 _CELL_GAP = "  "
 _DIFF_STYLES = {"file": "bold", "hunk": "cyan", "added": "green", "removed": "red", "context": ""}
 
@@ -45,7 +47,7 @@ def coloured_diff_line(line: DiffLine) -> StyledLine:
     return styled_line(line.text, _DIFF_STYLES[line.kind])
 
 
-def fix_lines(
+def result_lines(
     comparison: Comparison, columns: int = screen.COLUMNS, *, verbose: bool = True
 ) -> list[StyledLine]:
     """Return the details if they are wanted, and then the screen with the answer."""
@@ -54,12 +56,11 @@ def fix_lines(
 
 
 def _detail_lines(comparison: Comparison, columns: int) -> Iterator[StyledLine]:
-    """Yield the whole diff, each fix with its evidence, the costs, all scenarios, and all notes."""
     if comparison.has_patch:
         yield from _heading("The patch")
         yield from map(coloured_diff_line, diff_lines(comparison.result.diff))
 
-    for heading, entries in wording.sections(comparison).items():
+    for heading, entries in wording.entries_by_heading(comparison).items():
         yield from _heading(heading)
         for entry in entries:
             yield styled_line(f"  {entry.title}", "bold")
@@ -81,30 +82,34 @@ def _detail_lines(comparison: Comparison, columns: int) -> Iterator[StyledLine]:
 
 
 def _screen_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
-    """Return the answer, the failed scenarios, the start of the patch, notes and next commands."""
-    answer = _answer_lines(comparison, columns)
-    ending = _next_lines(comparison, columns)
-    notes = _note_lines(comparison, columns)
+    """Return the answer, the failed scenarios, the start of the patch, notes and next commands.
 
-    # The table, the patch and the notes share the room. Each leaves a minimum for the later ones.
-    room = screen.LINES - PATH_LINES - len(answer) - len(ending)
-    kept_for_notes = min(len(notes), NOTE_LINES_MIN)
+    The table, the patch and the notes share the room in this order, and each leaves a minimum for
+    the later ones. Of 20 lines, the table may take 10, so that 5 are left for each of the others.
+    """
+    answer = _answer_lines(comparison, columns)
+    commands = _next_command_lines(comparison, columns)
+    all_notes = _note_lines(comparison, columns)
+    kept_for_notes = min(len(all_notes), NOTE_LINES_MIN)
     kept_for_patch = PATCH_LINES_MIN if comparison.has_patch else 0
+    room = screen.LINES - PATH_LINES - len(answer) - len(commands)
 
     table_room = max(TABLE_LINES_MIN, room - kept_for_patch - kept_for_notes)
     table = _short_table(comparison.sides, table_room, columns)
-    patch = _patch_start(comparison, room - len(table) - kept_for_notes, columns)
-    notes_room = max(2, room - len(table) - len(patch))  # Keep the blank line and one more.
-    notes = screen.first_lines(notes, notes_room)
+    room -= len(table)
 
-    return [*answer, *table, *patch, *map(styled_line, notes), *ending]
+    patch = _patch_preview(comparison, room - kept_for_notes, columns)
+    room -= len(patch)
+
+    notes = screen.first_lines(all_notes, max(room, _FIRST_NOTE_LINES))
+    return [*answer, *table, *patch, *map(styled_line, notes), *commands]
 
 
 def _note_lines(comparison: Comparison, columns: int) -> list[str]:
     if comparison.has_patch:
         lines = _wrapped(wording.patch_sentences(comparison), columns)
     else:
-        lines = _wrapped(wording.obstacles(comparison), columns)
+        lines = _wrapped(wording.omitted_fix_sentences(comparison), columns)
     return ["", *lines] if lines else []
 
 
@@ -114,7 +119,7 @@ def _answer_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     lines = screen.wrap(f"{title} {wording.summarize(comparison)}", columns=columns)
     first, *others = screen.first_lines(lines, ANSWER_LINES_MAX)
 
-    coloured_title = StyledText(title, STYLES[wording.TONES[outcome]])
+    coloured_title = StyledText(title, STYLES[wording.COLOURED_LIKE[outcome]])
     after_title = StyledText(first.removeprefix(title))
     return [BLANK_LINE, [coloured_title, after_title], *map(styled_line, others)]
 
@@ -124,28 +129,31 @@ def _short_table(sides: Sequence[ShipperVerdict], room: int, columns: int) -> li
     if not sides:
         return []
 
-    notable = []
-    passed = []
-    for row in rows_by_scenario(sides):
-        outcomes = {verdict.outcome for verdict in row.verdicts}
-        if outcomes == {"passed"}:
-            passed.append(row.scenario)
-        elif outcomes != {"skipped"}:
-            notable.append(row)
+    rows = rows_by_scenario(sides)
+    notable = [row for row in rows if _outcomes(row) not in ({"passed"}, {"skipped"})]
+    passed = [row.scenario for row in rows if _outcomes(row) == {"passed"}]
 
     worst = sorted(notable, key=_rank_of_last_side)[: room - _LINES_AROUND_ROWS]
+    worst_in_test_order = sorted(worst, key=notable.index)
+
     lines = [BLANK_LINE]
     if worst:
-        lines += _table(sides, [row for row in notable if row in worst], columns)
+        lines += _table(sides, worst_in_test_order, columns)
     if left_out := len(notable) - len(worst):
         lines.append(styled_line(f"  … {left_out} more; --verbose prints them", "dim"))
-
     if passed:
-        subject = "Both pass" if len(sides) > 1 else "It passes"
-        names = ", ".join(reversed(passed))  # The scenarios that look for harm come last in a test.
-        text = screen.shorten(f"  {subject} {len(passed)}: {names}", columns)
-        lines.append(styled_line(text, STYLES["passed"]))
+        lines.append(_passed_line("Both pass" if len(sides) > 1 else "It passes", passed, columns))
     return lines
+
+
+def _passed_line(subject: str, scenarios: Sequence[str], columns: int) -> StyledLine:
+    # The line may be cut, so it begins with the test's last scenarios, which look for harm.
+    text = f"  {subject} {len(scenarios)}: {', '.join(reversed(scenarios))}"
+    return styled_line(screen.shorten(text, columns), STYLES["passed"])
+
+
+def _outcomes(row: ScenarioRow) -> set[str]:
+    return {verdict.outcome for verdict in row.verdicts}
 
 
 def _rank_of_last_side(row: ScenarioRow) -> int:
@@ -155,30 +163,40 @@ def _rank_of_last_side(row: ScenarioRow) -> int:
 def _table(
     sides: Sequence[ShipperVerdict], rows: Sequence[ScenarioRow], columns: int
 ) -> Iterator[StyledLine]:
-    """Yield the head and a line for each row. The widest column is narrowed until they fit."""
     titles = ["Scorecard", *(side.name for side in sides)]
     table = [[StyledText(title, "bold") for title in titles]]
     for scenario, verdicts in rows:
         cells = [StyledText(short_result(verdict), STYLES[verdict.outcome]) for verdict in verdicts]
         table.append([StyledText(f"  {scenario}"), *cells])
 
-    widths = [_longest_length(column) for column in zip(*table, strict=True)]
-    while sum(widths) + len(_CELL_GAP) * len(sides) > columns:
-        widths[widths.index(max(widths))] -= 1
+    widths = _fit_widths(table, columns)
+    return (_format_row(cells, widths) for cells in table)
 
-    for *cells, last in table:
-        line = []
-        for cell, width in zip(cells, widths, strict=False):
-            padded = screen.shorten(cell.text, width).ljust(width + len(_CELL_GAP))
-            line.append(StyledText(padded, cell.style))
-        yield [*line, StyledText(screen.shorten(last.text, widths[-1]), last.style)]
+
+def _fit_widths(table: Sequence[Sequence[StyledText]], columns: int) -> list[int]:
+    """Return the width of each column. The widest is narrowed until all fit."""
+    widths = [_longest_length(column) for column in zip(*table, strict=True)]
+    gaps = len(_CELL_GAP) * (len(widths) - 1)
+    while sum(widths) + gaps > columns:
+        widths[widths.index(max(widths))] -= 1
+    return widths
 
 
 def _longest_length(cells: Iterable[StyledText]) -> int:
     return max(len(cell.text) for cell in cells)
 
 
-def _patch_start(comparison: Comparison, room: int, columns: int) -> list[StyledLine]:
+def _format_row(cells: Sequence[StyledText], widths: Sequence[int]) -> StyledLine:
+    line = []
+    for number, (cell, width) in enumerate(zip(cells, widths, strict=True), 1):
+        text = screen.shorten(cell.text, width)
+        if number < len(cells):
+            text = text.ljust(width + len(_CELL_GAP))
+        line.append(StyledText(text, cell.style))
+    return line
+
+
+def _patch_preview(comparison: Comparison, room: int, columns: int) -> list[StyledLine]:
     """Return the size of the patch, and its first changed lines or settings."""
     if not comparison.has_patch:
         return []
@@ -201,12 +219,14 @@ def _patch_start(comparison: Comparison, room: int, columns: int) -> list[Styled
     for change in first_changes:
         text = screen.shorten(f"  {change.text.expandtabs()}", columns)
         lines.append(styled_line(text, _DIFF_STYLES[change.kind]))
-    if 1 < len(first_changes) < len(changes):
+
+    is_cut = len(first_changes) < len(changes)
+    if is_cut and len(first_changes) > 1:  # An ellipsis never replaces the only change.
         lines[-1] = styled_line("  …", "dim")
     return lines
 
 
-def _next_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
+def _next_command_lines(comparison: Comparison, columns: int) -> list[StyledLine]:
     lines = []
     for command in wording.next_commands(comparison):
         lines += [styled_line(line, "cyan") for line in screen.wrap_command(command, "  ", columns)]

@@ -1,12 +1,14 @@
 """Says which Helm values a chart's patch is for, and how to get a patch for the others.
 
 A chart may have a values file for each environment, and a patch is tested with only one of them.
+A chart is *plain* if the user names it directly, and not through a wrapper such as a helmfile.
 """
 
 from dataclasses import replace
 from pathlib import Path
 
 from lab.core.formatting import join_with_and
+from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.detect import is_plain_chart
 from lab.logs.inputs.draft import Draft
 from lab.logs.inputs.manifests import shown_path
@@ -22,26 +24,31 @@ def values_notes(request: FixRequest, draft: Draft, patch: Patch) -> list[str]:
     release = draft.release
     if release is None:
         return []
+    if not is_plain_chart(source):  # The wrapper chooses the values.
+        return [_describe_values([release.label], source)]
 
-    is_plain = is_plain_chart(source)
-    origins = [file.label for file in release.values] if is_plain else [release.label]
-    if source.set_values:
-        origins.append("--set")
-    values = f"the values of {join_with_and(origins)}" if origins else "the chart's default values"
-    notes = [f"The patch is for {values}, and is not tested with others."]
-
-    # An edit of the chart itself reaches the other values too.
-    chart = own_chart_folder(release)
-    if not is_plain or (chart and _edits_chart(patch, chart)):
+    notes = [_describe_values([file.label for file in release.values], source)]
+    users_chart = own_chart_folder(release)  # This is None for a vendor's chart.
+    if users_chart and _edits_chart(patch, users_chart):  # That reaches the other values too.
         return notes
 
-    # The suggested command has the other file in place of the last one that the user gave.
-    for name in map(shown_path, untested_values_files(source, chart)):
-        other_source = source.model_copy(update={"values": [*source.values[:-1], name]})
-        other_test = replace(request.test, inputs=[other_source])
-        command = replace(request, test=other_test, stored=None).command()
-        notes.append(f"{name} needs its own patch: {command}")
-    return notes
+    others = map(shown_path, untested_values_files(source, users_chart))
+    return notes + [
+        f"{file} needs its own patch: {_command_with_values(request, file)}" for file in others
+    ]
+
+
+def _describe_values(labels: list[str], source: ShipperInput) -> str:
+    origins = [*labels, "--set"] if source.set_values else labels
+    values = f"the values of {join_with_and(origins)}" if origins else "the chart's default values"
+    return f"The patch is for {values}, and is not tested with others."
+
+
+def _command_with_values(request: FixRequest, file: str) -> str:
+    """Return the user's command with this values file in place of the last one."""
+    source = request.source.model_copy(update={"values": [*request.source.values[:-1], file]})
+    test = replace(request.test, inputs=[source])
+    return replace(request, test=test, stored=None).command()
 
 
 def _edits_chart(patch: Patch, chart: Path) -> bool:

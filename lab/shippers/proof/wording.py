@@ -14,11 +14,13 @@ from lab.shippers.fixes.edits import describe_choices
 from lab.shippers.fixes.results import PATCH_FILE, FixOutcome, Pair, TriedFix
 from lab.shippers.proof.comparison import Comparison
 from lab.shippers.proof.outage_wording import outage_sentences
+from lab.shippers.proof.pairs import PATCHED
 from lab.shippers.scorecard.next_steps import shell_path
 from lab.shippers.scorecard.verdicts import Outcome, ScenarioVerdict, ShipperVerdict
 from lab.shippers.scorecard.wording import describe_loss, describe_shipper, short_result
 
 INPUT_FOLDER = "input"
+"""The fix that `lab example` copies has the patched files in this subfolder. Others have none."""
 OUTCOME_TITLES: dict[FixOutcome, str] = {
     "fixed": "Fixed",
     "partly fixed": "Partly fixed",
@@ -26,7 +28,7 @@ OUTCOME_TITLES: dict[FixOutcome, str] = {
     "no loss": "Nothing to fix",
     "unknown": "No verdict",
 }
-TONES: dict[FixOutcome, Outcome] = {
+COLOURED_LIKE: dict[FixOutcome, Outcome] = {
     "fixed": "passed",
     "partly fixed": "accepted",
     "no fix": "failed",
@@ -34,6 +36,7 @@ TONES: dict[FixOutcome, Outcome] = {
     "unknown": "unknown",
 }
 """Each outcome is shown in the colour of the scorecard's outcome that it maps to."""
+_NO_GAIN = "No scenario lost more without this fix."
 
 
 class Entry(NamedTuple):
@@ -51,23 +54,22 @@ def summarize(comparison: Comparison) -> str:
 def _describe_outcome(comparison: Comparison) -> str:
     result = comparison.result
     name = result.name
-    descriptions = [describe_shipper(side) for side in comparison.sides]
-
     if result.worse:
         worse = join_with_and(result.worse)
         return f"The lab offers no patch for {name}, because it made {worse} worse."
 
-    match descriptions:
-        case [original, patched] if comparison.has_patch:
-            return f"With the patch, {name} {patched}; without it, it {original}."
-        case [original, *_] if result.outcome == "no loss":
-            return f"{name} {original}, so it needs no patch."
-        case [original, *_]:
-            return f"{name} {original}, and the lab offers no patch."
-        case _ if comparison.has_patch:
-            return f"The lab offers a patch for {name}."
-        case _:
-            return f"The lab offers no patch for {name}."
+    if not comparison.sides:  # The result names no test.
+        offer = "a patch" if comparison.has_patch else "no patch"
+        return f"The lab offers {offer} for {name}."
+
+    # A side's result follows a name, as in `fluent-bit lost no line in 4 scenarios`.
+    original_result = describe_shipper(comparison.original)
+    if comparison.has_patch and comparison.patched:
+        patched_result = describe_shipper(comparison.patched)
+        return f"With the patch, {name} {patched_result}; without it, it {original_result}."
+    if result.outcome == "no loss":
+        return f"{name} {original_result}, so it needs no patch."
+    return f"{name} {original_result}, and the lab offers no patch."
 
 
 def next_commands(comparison: Comparison) -> list[str]:
@@ -76,7 +78,7 @@ def next_commands(comparison: Comparison) -> list[str]:
     commands = []
     if comparison.has_patch and not result.written:
         commands.append(_apply_command(comparison))
-    if comparison.has_patch and result.edge_command:
+    if comparison.has_patch and result.edge_command:  # `lab edge` tests for an overloaded cluster.
         commands.append(result.edge_command)
 
     withheld = _fixes_needing_consent(comparison)
@@ -89,7 +91,6 @@ def next_commands(comparison: Comparison) -> list[str]:
 def _apply_command(comparison: Comparison) -> str:
     patch = shell_path(comparison.folder / PATCH_FILE)
 
-    # The recorded example has the files that it patches in its own folder.
     inputs = comparison.folder / INPUT_FOLDER
     if inputs.is_dir():
         return f"git apply --directory {shell_path(inputs)} {patch}"
@@ -112,27 +113,23 @@ def patch_sentences(comparison: Comparison) -> Iterator[str]:
     if result.untested:
         edits = pluralize(len(result.untested), "untested edit")
         yield f"The patch leaves out {edits}, which the report lists."
-    yield from obstacles(comparison)
+    yield from omitted_fix_sentences(comparison)
     if "***" in result.diff:
         yield f"The diff here has `***` in place of secrets, and {PATCH_FILE} has the real text."
 
 
-def obstacles(comparison: Comparison) -> Iterator[str]:
+def omitted_fix_sentences(comparison: Comparison) -> Iterator[str]:
     """Yield why the patch lacks a fix that could help."""
-    yield from map(_describe_harm, _in_state("harmful", comparison.result.fixes))
+    yield from (_describe_harm(fix) for fix in comparison.result.fixes if fix.state == "harmful")
     for fix in _fixes_needing_consent(comparison):
         yield " ".join([_describe_consent(fix), *describe_choices(fix.choices)])
-
-
-def _in_state(state: str, fixes: Sequence[TriedFix]) -> list[TriedFix]:
-    return [fix for fix in fixes if fix.state == state]
 
 
 def _fixes_needing_consent(comparison: Comparison) -> list[TriedFix]:
     """Return the fixes that the user has not allowed, for scenarios that still fail."""
     verdicts = comparison.remaining_verdicts
-    failed = {verdict.original for verdict in verdicts if verdict.outcome == "failed"}
-    not_allowed = _in_state("not allowed", comparison.result.fixes)
+    failed = {verdict.base_scenario for verdict in verdicts if verdict.outcome == "failed"}
+    not_allowed = [fix for fix in comparison.result.fixes if fix.state == "not allowed"]
     return [fix for fix in not_allowed if failed & set(fix.scenarios)]
 
 
@@ -141,33 +138,30 @@ def _describe_consent(fix: TriedFix) -> str:
     return f"The fix {fix.name} needs `{options}`."
 
 
-def sections(comparison: Comparison) -> dict[str, list[Entry]]:
+def entries_by_heading(comparison: Comparison) -> dict[str, list[Entry]]:
     """Return the entries below the scorecards by their heading. Empty sections are left out."""
     result = comparison.result
-
-    offered = []
-    harmful = []
-    needless = []
-    for fix in result.fixes:
-        if fix.state == "offered":
-            proofs = map(_describe_pair, fix.pairs)
-            sentences = [*_cause_and_note(fix), *describe_choices(fix.choices), *proofs]
-            offered.append(Entry(fix.name, sentences))
-        elif fix.state == "harmful":
-            harmful.append(Entry(fix.name, [fix.cause, _describe_harm(fix)]))
-        elif fix.state == "not needed":
-            needless.append(Entry(fix.name, [fix.cause, "No scenario lost more without this fix."]))
+    offered = [fix for fix in result.fixes if fix.state == "offered"]
+    harmful = [fix for fix in result.fixes if fix.state == "harmful"]
+    needless = [fix for fix in result.fixes if fix.state == "not needed"]
 
     offered_heading = "Fixes in the patch" if comparison.has_patch else "Fixes that the lab tried"
     by_heading = {
         "Scenarios that got worse": [_worse_entry(name, comparison.sides) for name in result.worse],
         "Losses that remain": list(_remaining_losses(comparison)),
-        offered_heading: offered,
+        offered_heading: [_offered_entry(fix) for fix in offered],
         "Untested edits, which are not in the patch": [Entry(edit, []) for edit in result.untested],
-        "Fixes that did harm": harmful,
-        "Fixes that were not needed": needless,
+        "Fixes that did harm": [
+            Entry(fix.name, [fix.cause, _describe_harm(fix)]) for fix in harmful
+        ],
+        "Fixes that were not needed": [Entry(fix.name, [fix.cause, _NO_GAIN]) for fix in needless],
     }
     return {heading: entries for heading, entries in by_heading.items() if entries}
+
+
+def _offered_entry(fix: TriedFix) -> Entry:
+    proofs = map(_describe_pair, fix.pairs)
+    return Entry(fix.name, [*_cause_and_note(fix), *describe_choices(fix.choices), *proofs])
 
 
 def _worse_entry(scenario: str, sides: Sequence[ShipperVerdict]) -> Entry:
@@ -178,7 +172,7 @@ def _worse_entry(scenario: str, sides: Sequence[ShipperVerdict]) -> Entry:
         if verdicts:
             results = "; ".join(map(short_result, verdicts))
             sentences.append(f"{side.name.capitalize()}: {results}.")
-        if side.name == "patched":
+        if side.name == PATCHED:
             sentences += [verdict.evidence for verdict in verdicts if verdict.shows_harm]
     return Entry(scenario, sentences)
 
@@ -188,7 +182,7 @@ def _remaining_losses(comparison: Comparison) -> Iterator[Entry]:
     copies_by_scenario: dict[str, list[ScenarioVerdict]] = {}
     for verdict in comparison.remaining_verdicts:
         if verdict.is_loss or verdict.harm:
-            copies_by_scenario.setdefault(verdict.original, []).append(verdict)
+            copies_by_scenario.setdefault(verdict.base_scenario, []).append(verdict)
 
     for scenario, copies in copies_by_scenario.items():
         worst = max(copies, key=lambda verdict: verdict.count.missing if verdict.count else 0)
@@ -197,29 +191,33 @@ def _remaining_losses(comparison: Comparison) -> Iterator[Entry]:
             title += f", {extent}"
 
         fixes = [fix for fix in comparison.result.fixes if scenario in fix.scenarios]
-        yield Entry(title, list(_remedies(fixes, comparison)))
+        yield Entry(title, [*_describe_unused(fixes), *_conclude_loss(fixes, comparison)])
 
 
-def _remedies(fixes: Sequence[TriedFix], comparison: Comparison) -> Iterator[str]:
-    """Yield what can still be done against a loss, from the fixes for its scenario."""
-    open_fixes = [fix for fix in fixes if fix.state in ("not allowed", "no setting")]
-    for fix in open_fixes:
+def _describe_unused(fixes: Sequence[TriedFix]) -> Iterator[str]:
+    for fix in fixes:
         if fix.state == "not allowed":
-            costs = describe_choices(fix.choices)
-            yield " ".join([fix.cause, _describe_consent(fix), *costs, fix.note]).rstrip()
-        else:
+            drawbacks = describe_choices(fix.choices)
+            yield " ".join([fix.cause, _describe_consent(fix), *drawbacks, fix.note]).rstrip()
+        elif fix.state == "no setting":
             no_setting = "No setting that the lab can change prevents this."
             yield " ".join([no_setting, *_cause_and_note(fix)])
-    yield from map(_describe_harm, _in_state("harmful", fixes))
+    yield from (_describe_harm(fix) for fix in fixes if fix.state == "harmful")
 
-    tried = [fix.name for fix in _in_state("offered", fixes)]
+
+def _conclude_loss(fixes: Sequence[TriedFix], comparison: Comparison) -> list[str]:
+    """Return the closing sentence on a loss, unless the sentences on its fixes say enough."""
+    # A fix of the best version has the state `offered` even if that version is then rejected.
+    tried = [fix.name for fix in fixes if fix.state == "offered"]
     if tried and not comparison.has_patch:
-        yield f"The lab tried {join_with_and(tried)} against this loss, but offers no patch."
-    elif not open_fixes and comparison.result.outcome != "unknown":
-        if fixes:
-            yield "The lab knows no further setting that prevents this loss."
-        else:
-            yield "The lab knows no setting that prevents this loss."
+        return [f"The lab tried {join_with_and(tried)} against this loss, but offers no patch."]
+
+    is_explained = any(fix.state in ("not allowed", "no setting") for fix in fixes)
+    if is_explained or comparison.result.outcome == "unknown":
+        return []
+    if fixes:
+        return ["The lab knows no further setting that prevents this loss."]
+    return ["The lab knows no setting that prevents this loss."]
 
 
 def _cause_and_note(fix: TriedFix) -> list[str]:

@@ -16,7 +16,7 @@ from lab.shippers.testbed import ContainerUsage
 BURST_WINDOW_S = 3.0
 """A burst is the highest average over this time. A shorter time would make it depend on the moments
 of the readings."""
-WINDOW_S = 5.0
+SATURATION_WINDOW_S = 5.0
 """The machine's spare CPU is measured in windows of this length."""
 SPARE_SHARE_MIN = 0.05
 """With less spare CPU, a window is saturated: the lab's processes mostly wait for a core."""
@@ -62,13 +62,13 @@ class CostMeter:
     def add_disk(self, size_bytes: int) -> None:
         self._disk_bytes = max(self._disk_bytes or 0, size_bytes)
 
-    def cost(self, steps_ended_s: float, returned_s: float | None) -> Cost:
-        """Return the cost. `returned_s` is the end of the first outage, if there was one."""
+    def cost(self, steps_ended_s: float, outage_ended_s: float | None) -> Cost:
+        """Return the cost. `outage_ended_s` is the end of the first outage, if there was one."""
         return Cost(
             memory_bytes=self._memory_bytes,
             disk_bytes=self._disk_bytes,
             cpu_cores=self._average_cores(steps_ended_s),
-            burst_cores=None if returned_s is None else self._burst_cores(returned_s),
+            burst_cores=None if outage_ended_s is None else self._burst_cores(outage_ended_s),
         )
 
     def _average_cores(self, until_s: float) -> float | None:
@@ -77,17 +77,17 @@ class CostMeter:
             return None
         return _cores_between(readings[0], readings[-1])
 
-    def _burst_cores(self, returned_s: float) -> float | None:
-        """Return the highest CPU in a window that slides over the readings since the return."""
-        since_s = returned_s - BURST_WINDOW_S
+    def _burst_cores(self, outage_ended_s: float) -> float | None:
+        """Return the highest CPU in a window that ends after the outage."""
+        since_s = outage_ended_s - BURST_WINDOW_S
         readings = [reading for reading in self._cpu_readings if reading.at_s >= since_s]
 
         window_cores = []
-        waiting: deque[_CpuReading] = deque()  # These readings begin windows that are not yet full.
+        open_windows: deque[_CpuReading] = deque()  # This has the first reading of each.
         for end in readings:
-            while waiting and end.at_s - waiting[0].at_s >= BURST_WINDOW_S:
-                window_cores.append(_cores_between(waiting.popleft(), end))
-            waiting.append(end)
+            while open_windows and end.at_s - open_windows[0].at_s >= BURST_WINDOW_S:
+                window_cores.append(_cores_between(open_windows.popleft(), end))
+            open_windows.append(end)
         return max(window_cores, default=None)
 
 
@@ -96,14 +96,14 @@ def _cores_between(begin: _CpuReading, end: _CpuReading) -> float:
 
 
 @dataclass(slots=True)
-class IdleCpu:
-    """Keeps a reading of the machine's CPU counters for each window."""
+class SaturationMeter:
+    """Tells from the machine's CPU counters for how long it had no CPU to spare."""
 
     _readings: list[_MachineReading] = field(default_factory=list)
 
     def add(self, at_s: float, cpu: MachineCpu) -> None:
         """Keep this reading if a window has passed."""
-        if not self._readings or at_s - self._readings[-1].at_s >= WINDOW_S:
+        if not self._readings or at_s - self._readings[-1].at_s >= SATURATION_WINDOW_S:
             self._readings.append(_MachineReading(at_s, cpu))
 
     def describe_saturation(self, begin_s: float, end_s: float) -> str:
@@ -118,7 +118,7 @@ class IdleCpu:
 
     def had_spare_cpu(self, begin_s: float, end_s: float) -> bool:
         """Return whether the machine was hardly saturated in the windows that touch this period."""
-        saturated_s = self._saturated_s(begin_s - WINDOW_S, end_s + WINDOW_S)
+        saturated_s = self._saturated_s(begin_s - SATURATION_WINDOW_S, end_s + SATURATION_WINDOW_S)
         return saturated_s <= SATURATED_SHARE_MAX * (end_s - begin_s)
 
     def _saturated_s(self, begin_s: float, end_s: float) -> float:

@@ -35,11 +35,11 @@ class ShipperLab(Protocol):
     def prepare(self) -> Testbed:
         """Leave the cluster without a workload, and return the test's connections to it."""
 
-    def opened(self, folder: Path) -> None:
+    def show_progress(self, folder: Path) -> None:
         """Start showing the test, whose folder now has a history."""
 
-    def install(self, meanwhile: Callable[[], None]) -> None:
-        """Install the shippers with empty destinations; `meanwhile` runs before their pods do."""
+    def install(self, before_pods_start: Callable[[], None]) -> None:
+        """Install the shippers with empty destinations."""
 
     def uninstall(self) -> None:
         """Remove the shippers, also after a failed `install`."""
@@ -51,7 +51,6 @@ class ShipperTestRequest:
 
     Args:
         plan: the first event of the history.
-        rounds: the scenarios of each round.
         wait_s: how long to wait for late lines, or None to follow the shippers' configs.
         out: the folder of the run, or None for `runs/UTC-shipper-test`.
         state: the folder with the lock, and with the ledger of faults that must be healed.
@@ -85,24 +84,34 @@ def execute_shipper_test(
         testbed = lab.prepare()
         make_folder(life_cycle.folder)
         injector = life_cycle.open_history()
-        recorder = life_cycle.recorder
+
+        faults = ShipperFaults(injector, life_cycle.recorder, cluster.clock)
+        ticker = Ticker(cluster, testbed, life_cycle.recorder, life_cycle.check_for_abort)
+        rounds = Rounds(ticker, faults, progress, request.wait_s)
 
         def run_test() -> None:
-            plan = request.plan.model_dump(mode="json")
-            plan["started_utc"] = cluster.clock.utc().isoformat(timespec="seconds")
-            recorder.record(PLAN_EVENT, sync=True, **plan)
-            life_cycle.lock.record_run_folder(life_cycle.folder)
-            lab.opened(life_cycle.folder)
-            watchdog.start()
+            _announce(request.plan, lab, life_cycle)
+            watchdog.start()  # This process heals the faults if the lab is killed.
+            life_cycle.recorder.record(STAGE_EVENT, title="Installing the shippers")
+            _install_and_run(request, lab, rounds)
 
-            faults = ShipperFaults(injector, recorder, cluster.clock)
-            ticker = Ticker(cluster, testbed, recorder, life_cycle.check_for_abort)
-            rounds = Rounds(ticker, faults, progress, request.wait_s)
-            recorder.record(STAGE_EVENT, title="Installing the shippers")
-            lab.install(lambda: rounds.create_writers(request.rounds))
+        return life_cycle.run_and_heal(
+            run=run_test, heal=injector.heal_all, clean_up=lambda _: lab.uninstall()
+        )
 
-            rounds.run()
-            if request.search:
-                rounds.explore(request.search, request.search_s)
 
-        return life_cycle.run_and_heal(run_test, injector.heal_all, lambda _: lab.uninstall())
+def _announce(plan: Plan, lab: ShipperLab, life_cycle: LifeCycle) -> None:
+    """Begin the history with the plan, and only then point readers to the folder."""
+    fields = plan.model_dump(mode="json")
+    fields["started_utc"] = lab.cluster.clock.utc().isoformat(timespec="seconds")
+    life_cycle.recorder.record(PLAN_EVENT, sync=True, **fields)
+
+    life_cycle.lock.record_run_folder(life_cycle.folder)
+    lab.show_progress(life_cycle.folder)
+
+
+def _install_and_run(request: ShipperTestRequest, lab: ShipperLab, rounds: Rounds) -> None:
+    lab.install(before_pods_start=lambda: rounds.create_writers(request.rounds))
+    rounds.run_all()
+    if request.search:
+        rounds.explore(request.search, request.search_s)

@@ -31,45 +31,42 @@ class Outage:
 class ShipperFaults:
     """Injects and heals the faults of one test, each under its own number.
 
-    The caller keeps `cause` at the number of the present stage's event, which each fault cites.
+    In the history, each fault cites the event `stage_event_id` as its cause. Set it at each stage.
     """
 
     injector: FaultInjector
     recorder: Recorder
     clock: Clock
-    cause: int = 0
+    stage_event_id: int = 0
     _numbers: Iterator[int] = field(default_factory=itertools.count)
 
     def inject(self, fault: Fault, at_most_s: float) -> int:
         """Inject a fault, wait for its effect, and return its number."""
         number = next(self._numbers)
         deadline_s = self.clock.now_s() + at_most_s
-        self.injector.inject(number, fault, deadline_s, self.cause)
+        self.injector.inject(number, fault, deadline_s, self.stage_event_id)
         self.injector.await_effects()
         return number
 
     def heal(self, number: int) -> None:
-        """Heal the fault with this number.
-
-        Raises:
-            NotHealed: the fault remains.
-        """
+        """Heal a fault, or raise `NotHealed` if it remains."""
         failure = self.injector.heal(number)
         if failure:
             raise not_healed_error([failure])
 
     def begin_outage(
-        self, label: str, faults: Sequence[Fault], scenarios: Sequence[str], usual_s: float
+        self, label: str, faults: Sequence[Fault], scenarios: Sequence[str], planned_s: float
     ) -> Outage:
-        """Inject the faults of an outage of about `usual_s`, and label it in these scenarios."""
+        """Inject the faults of an outage of up to `planned_s`, and label it in these scenarios."""
         mark = Mark(at_s=self.recorder.now_s(), label=label, scenarios=tuple(scenarios), lasts=True)
-        fault_numbers = [self.inject(fault, usual_s + OVERRUN_S) for fault in faults]
+        fault_numbers = [self.inject(fault, planned_s + OVERRUN_S) for fault in faults]
         self._record(mark)
         return Outage(mark, fault_numbers)
 
     def end_outage(self, outage: Outage) -> None:
         for number in outage.fault_numbers:
             self.heal(number)
+        # A reader of the history keeps this second copy of the mark, which has the end.
         self._record(outage.mark.model_copy(update={"until_s": self.recorder.now_s()}))
 
     def _record(self, mark: Mark) -> None:

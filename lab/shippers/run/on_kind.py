@@ -2,6 +2,9 @@
 
 A shipper test needs the cluster without a workload. This file starts or resets the lab, opens the
 connections to the destinations, and hands them to `execute_shipper_test`.
+
+The code that starts and resets the lab takes an experiment, so the test borrows one that runs only
+Kafka. An *overlay* has the Kubernetes settings that follow from an experiment.
 """
 
 import contextlib
@@ -11,8 +14,10 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
-from lab.backends.kind import deployments, local_lab, prepare
-from lab.clusters.kind.cluster import open_clusters
+from lab.backends.kind import deployments as shipper_deployments
+from lab.backends.kind import local_lab
+from lab.backends.kind.prepare import Preparation, remove_temporary_clusters, reset_cluster
+from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.ledger import Ledger
@@ -47,7 +52,7 @@ class _KindLab:
         *,
         live_page: bool,
     ) -> None:
-        self.cluster = open_clusters()[0]
+        self.cluster = open_clusters()[0]  # The first is the main cluster.
         self._console = console
         self._shippers = test.deployments
         self._writers = test.request.writers
@@ -62,24 +67,26 @@ class _KindLab:
         destinations = self._open_destinations(kube)
         return Testbed(self.cluster, kube, destinations, self._shippers, self._writers)
 
-    def opened(self, folder: Path) -> None:
+    def show_progress(self, folder: Path) -> None:
         if self._live_page:
             with contextlib.suppress(LabError):  # The test goes on without its live page.
-                monitor = monitor_run(folder, lambda _: None, render_live_scorecard)
+                monitor = monitor_run(
+                    folder, on_change=lambda _: None, render=render_live_scorecard
+                )
                 self._resources.enter_context(monitor)
 
-    def install(self, meanwhile: Callable[[], None]) -> None:
-        def before_pods_start() -> None:
+    def install(self, before_pods_start: Callable[[], None]) -> None:
+        def after_build() -> None:
             # The images are built by now, so no compiler runs at the raised CPU priority.
             cpu_limits.raise_priority(self.cluster)
-            meanwhile()
+            before_pods_start()
 
-        deployments.install(self._console, self.cluster, self._shippers, before_pods_start)
+        shipper_deployments.install(self._console, self.cluster, self._shippers, after_build)
 
     def uninstall(self) -> None:
         try:
-            deployments.uninstall(self._console, self.cluster)
-        finally:
+            shipper_deployments.uninstall(self._console, self.cluster)
+        finally:  # This also takes back the raised priority.
             cpu_limits.remove(self.cluster, Ledger(paths.FAULT_LEDGER_FILE))
 
     def _reset_if_needed(self) -> None:
@@ -87,18 +94,17 @@ class _KindLab:
         cluster = self.cluster
         experiment = _kafka_only()
         overlay = overlays.Overlay.from_experiment(experiment)
-        deployments.uninstall(self._console, cluster)
+        shipper_deployments.uninstall(self._console, cluster)
 
         with contextlib.closing(cluster.kube()) as kube:
             if _is_prepared(kube, overlay):
                 return
 
-        prepare.remove_temporary_clusters(self._console)
+        remove_temporary_clusters(self._console)
         with priority.prioritized(cluster):
-            prepare.reset_cluster(prepare.Preparation(self._console, cluster, experiment, overlay))
+            reset_cluster(Preparation(self._console, cluster, experiment, overlay))
 
     def _open_destinations(self, kube: Kube) -> list[Destination]:
-        """Return the destinations that the shippers write to: Kafka, the HTTP servers, or both."""
         cluster = self.cluster
         destinations: list[Destination] = []
         if uses_kafka(self._shippers):
@@ -117,14 +123,8 @@ def run(
 ) -> tuple[Path, int]:
     """Start the lab if needed, run the test, write its files and print its scorecard.
 
-    Args:
-        test: the plan from `plan_shipper_test`.
-        out: the folder of the run, or None for `runs/UTC-shipper-test`.
-        console: shows the test.
-        live_page: whether the caller is inside `serve_live_page`.
-
-    Returns:
-        The test's folder and its exit code.
+    Return its folder, which is `out` or else `runs/UTC-shipper-test`, and its exit code. Set
+    `live_page` if the caller is inside `serve_live_page`.
 
     Raises:
         LabError: the test was refused, aborted or not healed.
@@ -149,28 +149,31 @@ def execute(
 
     with contextlib.ExitStack() as resources:
         lab = _KindLab(console, test, resources, live_page=live_page)
-        engine = lab.cluster.docker.info()
-        host = {
-            "cores": engine["NCPU"],
-            "memory_gib": round(engine["MemTotal"] / 2**30, 1),
-            "machine": engine["Architecture"],
-        }
         request = ShipperTestRequest(
-            plan=test.stored_plan().model_copy(update={"host": host}),
+            plan=test.stored_plan().model_copy(update={"host": _host_facts(lab.cluster)}),
             rounds=test.rounds,
             wait_s=test.request.wait_s,
             out=out,
-            search=test.search(),
+            search=test.new_search(),
             search_s=60 * (test.request.explore_minutes or 0),
         )
         return execute_shipper_test(request, lab, console, Watchdog(KIND_WATCHDOG, clock))
+
+
+def _host_facts(cluster: KindCluster) -> dict[str, object]:
+    engine = cluster.docker.info()
+    return {
+        "cores": engine["NCPU"],
+        "memory_gib": round(engine["MemTotal"] / 2**30, 1),
+        "machine": engine["Architecture"],
+    }
 
 
 def _kafka_only() -> Experiment:
     """Return an experiment whose cluster runs only Kafka, to start and to reset the lab with."""
     experiment = load_experiment("baseline")
     workload = experiment.workload.model_copy(update={"pods": 0, "consul_and_vault": False})
-    shape = experiment.shape.model_copy(update={"capped": False})
+    shape = experiment.shape.model_copy(update={"capped": False})  # The nodes get no CPU limit.
     return experiment.model_copy(update={"workload": workload, "shape": shape})
 
 

@@ -2,6 +2,9 @@
 
 Besides the lines that a test counts, each pod writes numbered *heartbeat* lines. A shipper works on
 a node if it delivers new heartbeats from there. Each pod's heartbeats form one *stream*.
+
+A round calls the public functions from top to bottom. It replaces shippers only after a problem,
+and drains them only before it freezes their destinations.
 """
 
 from collections.abc import Mapping, Sequence
@@ -10,7 +13,6 @@ from lab.core.errors import Aborted
 from lab.core.progress import ProgressStep
 from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S
 from lab.shippers.run.scenario_run import ScenarioRun
-from lab.shippers.run.shipper_tracker import WAIT_MIN_S
 from lab.shippers.run.ticker import Ticker
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S
 from lab.shippers.shipper_pods import ShipperPod
@@ -20,6 +22,9 @@ START_TIMEOUT_S = 120.0
 """Pods start within 10 s on an idle machine."""
 DRAIN_TIMEOUT_S = 10.0
 """Lines that are on their way get this long to arrive."""
+ORDER_DELAY_S = 1.0
+"""The pods check five times a second what they should write."""
+STOP_WRITING = Order(lines_per_s=0.0, heartbeats_per_s=0.0)
 
 
 def await_writers(ticker: Ticker, runs: Sequence[ScenarioRun]) -> None:
@@ -56,46 +61,58 @@ def await_first_lines(
         Aborted: a shipper has delivered no line at all, from any node.
     """
     testbed = ticker.testbed
-    runs_by_stream = {stream: run for run in runs for stream in run.heartbeat_streams}
-    written_before = {stream: ticker.written[stream] for stream in runs_by_stream}
+    streams = [stream for run in runs for stream in run.heartbeat_streams]
+    written_before = {stream: ticker.written[stream] for stream in streams}
     for run in runs:
         run.order_all(Order(heartbeats_per_s=HEARTBEATS_PER_S))
 
-    def all_shippers_deliver() -> bool:
+    def no_shipper_is_silent() -> bool:
         silent = _silent_streams(testbed, written_before)
         step.set_detail(", ".join(silent))
         return not silent
 
-    def all_outputs_deliver() -> bool:
-        shippers = testbed.arrivals.values()
-        return all(arrivals.all_deliver for arrivals in shippers) and all_shippers_deliver()
+    def no_output_is_silent() -> bool:
+        all_deliver = all(arrivals.all_deliver for arrivals in testbed.arrivals.values())
+        return all_deliver and no_shipper_is_silent()
 
-    discovery_s = max(deployment.discovery_s for deployment in testbed.deployments.values())
-    timeout_s = _flush_s(testbed) + max(FIRST_LINE_TIMEOUT_S, discovery_s + DRAIN_TIMEOUT_S)
-    if ticker.wait_for(all_shippers_deliver, timeout_s) and is_first_round:
+    timeout_s = _first_line_timeout_s(testbed)
+    all_have_begun = ticker.wait_for(no_shipper_is_silent, timeout_s)
+    if all_have_begun and is_first_round:
         # An output that is still silent after this is taken to be meant for other pods.
-        ticker.wait_for(all_outputs_deliver, DRAIN_TIMEOUT_S + _flush_s(testbed))
-    if all_shippers_deliver():
-        return
+        ticker.wait_for(no_output_is_silent, DRAIN_TIMEOUT_S + _flush_s(testbed))
 
-    evidence = f"It delivered no line from this node in the {timeout_s:g} s before the scenario."
-    for name, streams in _silent_streams(testbed, written_before).items():
-        if not testbed.arrivals[name].delivering:
-            raise testbed.nothing_delivered_error(name, timeout_s)
-        for stream in streams:
-            runs_by_stream[stream].shippers[name].fail_proof(evidence)
+    if not no_shipper_is_silent():
+        _fail_silent_shippers(testbed, runs, written_before, timeout_s)
 
 
 def drain_shippers(ticker: Ticker, runs: Sequence[ScenarioRun]) -> None:
-    """Stop the heartbeats, and wait until the shippers hold no line of these scenarios' pods."""
+    """Stop the heartbeats, and give the shippers some time to deliver those that they hold."""
     for run in runs:
-        run.order_all(Order())
-    ticker.sleep(WAIT_MIN_S / 2)  # Let the pods read that order.
+        run.order_all(STOP_WRITING)
+    ticker.sleep(ORDER_DELAY_S)
 
     def all_are_drained() -> bool:
         return all(run.is_drained(ticker.written) for run in runs)
 
     ticker.wait_for(all_are_drained, DRAIN_TIMEOUT_S + _flush_s(ticker.testbed))
+
+
+def _first_line_timeout_s(testbed: Testbed) -> float:
+    """Return the time in which every shipper can find a new log file, flush and deliver."""
+    discovery_s = max(deployment.discovery_s for deployment in testbed.deployments.values())
+    return _flush_s(testbed) + max(FIRST_LINE_TIMEOUT_S, discovery_s + DRAIN_TIMEOUT_S)
+
+
+def _fail_silent_shippers(
+    testbed: Testbed, runs: Sequence[ScenarioRun], written_before: Mapping[str, int], wait_s: float
+) -> None:
+    runs_by_stream = {stream: run for run in runs for stream in run.heartbeat_streams}
+    evidence = f"It delivered no line from this node in the {wait_s:g} s before the scenario."
+    for name, streams in _silent_streams(testbed, written_before).items():
+        if not testbed.arrivals[name].delivering:
+            raise testbed.nothing_delivered_error(name, wait_s)
+        for stream in streams:
+            runs_by_stream[stream].shippers[name].fail_proof(evidence)
 
 
 def _silent_streams(testbed: Testbed, written_before: Mapping[str, int]) -> dict[str, list[str]]:
@@ -109,5 +126,4 @@ def _silent_streams(testbed: Testbed, written_before: Mapping[str, int]) -> dict
 
 
 def _flush_s(testbed: Testbed) -> float:
-    """Return the longest time for which any shipper's config holds a line back."""
     return max(deployment.flush_s for deployment in testbed.deployments.values())

@@ -3,24 +3,28 @@
 The caller drives a `ScenarioRun` through three phases, and calls `observe` twice a second:
 
 1. `advance` takes the scenario's steps, such as writing lines and killing the shippers.
-2. After `begin_wait`, `recount` looks for late lines, until `is_decided` or `is_overdue`.
+2. After `begin_wait`, `recount` finds late lines until `counts_are_final` or `wait_is_overdue`.
 3. `finish` returns the result.
+
+The pods also write *heartbeats*, which are uncounted lines that show whether a shipper still sends.
 """
 
 import contextlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from enum import Enum, auto
 from functools import partial
 
 from lab.core.errors import LabError
 from lab.faults.fault import Fault
+from lab.history.recorder import Recorder
 from lab.shippers import results
-from lab.shippers.late_lines import OUTAGE_WAIT_S, plan_wait
+from lab.shippers.late_lines import USUAL_WAIT_S_MAX, plan_wait
 from lab.shippers.results import Count, Proof, ScenarioResult, ShipperOutcome
-from lab.shippers.run.cost_meter import IdleCpu
+from lab.shippers.run.cost_meter import SaturationMeter
 from lab.shippers.run.faults import OVERRUN_S, Outage, ShipperFaults
 from lab.shippers.run.scenario_count import ScenarioCount
 from lab.shippers.run.shipper_tracker import Baselines, ShipperTracker
-from lab.shippers.scenarios.context import HEARTBEATS_PER_S, Proofs, ScenarioContext, Waiting
+from lab.shippers.scenarios.context import HEARTBEATS_PER_S, Proofs, ScenarioContext
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.shipper_pods import ShipperPod
@@ -35,16 +39,15 @@ WAIT_EXTENSION_S = 180.0
 node's own outage if that is more."""
 
 
-class ScenarioRun:
-    """Runs one scenario. Its steps report back through the methods of their `Observer` protocol.
+class _Phase(Enum):
+    NOT_BEGUN = auto()
+    STEPS = auto()
+    WAITING = auto()
+    FINISHED = auto()
 
-    Attributes:
-        context: the node, the pods and the state that the steps share.
-        shippers: what each shipper has done, by name.
-        began_s: when the scenario began, on the run clock.
-        is_over: whether the steps have ended. The pods then write only heartbeats, which are
-            uncounted lines that show whether a shipper still sends.
-    """
+
+class ScenarioRun:
+    """Runs one scenario. It is also the `Observer` to which the scenario's steps report."""
 
     def __init__(
         self, scenario: Scenario, node: str, testbed: Testbed, faults: ShipperFaults
@@ -52,22 +55,25 @@ class ScenarioRun:
         self.scenario = scenario
         self.context = ScenarioContext(testbed, faults.clock, node, scenario.pod_names(), self)
         self.shippers = {name: ShipperTracker(name, self.context) for name in testbed.deployments}
-        self.began_s = 0.0
-        self.is_over = False
 
         self._testbed = testbed
         self._faults = faults
         self._recorder = faults.recorder
-        self._steps: Waiting | None = None
+        self._readings = _Readings(self, faults.recorder)
+        self._phase = _Phase.NOT_BEGUN
+        self._steps = scenario.run(self.context)
         self._outage: Outage | None = None
-        self._is_finished = False
 
-        self._first_outage_ended_s: float | None = None
+        # These times go into the history, so they are on the recorder's clock.
+        self.began_s = 0.0
         self._steps_ended_s = 0.0
-        self._wait_began_s = 0.0
-        self._last_sample_s = 0.0
-        self._last_usage_s = 0.0
-        self._last_scrape_s = 0.0
+        self._first_outage_ended_s: float | None = None
+
+        self._wait_began_s = 0.0  # This one is on `context.clock`, like the steps' waits.
+
+    @property
+    def steps_have_ended(self) -> bool:
+        return self._phase in (_Phase.WAITING, _Phase.FINISHED)
 
     @property
     def heartbeat_streams(self) -> list[str]:
@@ -79,7 +85,6 @@ class ScenarioRun:
 
     @property
     def counts(self) -> list[Count]:
-        """Return the latest counts of all shippers and their outputs."""
         return [count for shipper in self.shippers.values() for count in shipper.counts.values()]
 
     @property
@@ -109,32 +114,23 @@ class ScenarioRun:
         return True
 
     def observe(self, written: Mapping[str, int]) -> None:
-        """Note the lines written by each pod, and take the readings that are due."""
-        if self._steps is None or self._is_finished:
-            return
-
-        for counter in self._all_counters():
-            counter.update(written, self.context.clock.now_s())
-
-        if self._recorder.now_s() - self._last_sample_s >= SAMPLE_INTERVAL_S:
-            self._record_sample()
-        if self._recorder.now_s() - self._last_usage_s >= USAGE_INTERVAL_S:
-            self._read_usage()
-        if self._recorder.now_s() - self._last_scrape_s >= SCRAPE_INTERVAL_S:
-            self.scrape()
+        if self._phase in (_Phase.STEPS, _Phase.WAITING):
+            for counter in self._all_counters():
+                counter.update(written, self.context.clock.now_s())
+            self._readings.take_those_due()
 
     def advance(self) -> None:
         """Take the scenario's steps up to its next wait."""
-        if self._steps is None:
+        if self._phase is _Phase.NOT_BEGUN:
             self.scrape()
             self.began_s = self._recorder.now_s()
-            self._steps = self.scenario.run(self.context)
+            self._phase = _Phase.STEPS
 
         try:
             next(self._steps)
         except StopIteration:
             self.order_all(Order(heartbeats_per_s=HEARTBEATS_PER_S))
-            self.is_over = True
+            self._phase = _Phase.WAITING
             self._steps_ended_s = self._recorder.now_s()
 
     def begin_wait(self, outage_s: float, asked_s: float | None) -> None:
@@ -158,40 +154,43 @@ class ScenarioRun:
         for shipper in self.shippers.values():
             shipper.recount(baselines, now_s)
 
-    def is_decided(self) -> bool:
-        """Return whether a longer wait would not change the result."""
-        # If only one shipper matters and it has all its lines, the others get no longer wait.
-        if self.scenario.decided_by and self._waited_s() >= OUTAGE_WAIT_S:
+    def counts_are_final(self) -> bool:
+        # If only one shipper matters and it has all its lines, the others get only a usual wait.
+        if self.scenario.decided_by and self._waited_s() >= USUAL_WAIT_S_MAX:
             decider = self.shippers[self.scenario.decided_by]
             has_loss = any(count.is_incomplete for count in decider.counts.values())
             if decider.is_final() and not has_loss:
                 return True
         return all(shipper.is_final() for shipper in self.shippers.values())
 
-    def is_overdue(self) -> bool:
+    def wait_is_overdue(self) -> bool:
         """Return whether the wait must end, although lines may still be coming."""
-        own_outage_s = 0.0 if self.scenario.frozen else self.scenario.outage_s
+        # A frozen destination is an outage of the whole round, and not the node's own.
+        own_outage_s = 0.0 if self.scenario.destination_frozen else self.scenario.outage_s
         return self._waited_s() >= self.planned_wait_s + max(WAIT_EXTENSION_S, own_outage_s)
 
-    def finish(self, waited_s: float, idle: IdleCpu) -> ScenarioResult:
+    def finish(self, round_waited_s: float, machine: SaturationMeter) -> ScenarioResult:
         """Take the last readings, and return the result with the latest counts."""
-        if self.scenario.decided_by and not self.is_overdue():
-            for shipper in self.shippers.values():
-                if not shipper.is_final():
-                    shipper.cut_wait_short()
+        # If one shipper has ended the wait early, the lines of the others may only be late.
+        may_have_ended_early = self.scenario.decided_by and not self.wait_is_overdue()
+        for shipper in self.shippers.values():
+            if may_have_ended_early and not shipper.is_final():
+                shipper.cut_wait_short()
 
-        self._record_sample()
+        self._readings.record_chart_point()
         self.scrape()
-        self._is_finished = True
+        self._phase = _Phase.FINISHED
+        for shipper in self.shippers.values():
+            shipper.check_senders()
 
         return ScenarioResult(
             at_s=self._recorder.now_s(),
             scenario=self.scenario.name,
             node=self.context.node,
             began_s=round(self.began_s, 1),
-            waited_s=round(waited_s, 1),
-            saturation=idle.describe_saturation(self.began_s, self._recorder.now_s()),
-            steps_had_spare_cpu=idle.had_spare_cpu(self.began_s, self._steps_ended_s),
+            waited_s=round(round_waited_s, 1),
+            saturation=machine.describe_saturation(self.began_s, self._recorder.now_s()),
+            steps_had_spare_cpu=machine.had_spare_cpu(self.began_s, self._steps_ended_s),
             shippers={name: self._outcome(shipper) for name, shipper in self.shippers.items()},
         )
 
@@ -201,12 +200,12 @@ class ScenarioRun:
         self._recorder.record(results.MARK_EVENT, label=label, scenarios=[self.scenario.name])
 
     def inject(self, fault: Fault) -> Callable[[], None]:
-        number = self._faults.inject(fault, OVERRUN_S)
-        return partial(self._faults.heal, number)
+        fault_number = self._faults.inject(fault, at_most_s=OVERRUN_S)
+        return partial(self._faults.heal, fault_number)
 
     def begin_outage(self, label: str, faults: Sequence[Fault]) -> None:
-        usual_s = 2 * self.scenario.duration_s
-        self._outage = self._faults.begin_outage(label, faults, [self.scenario.name], usual_s)
+        at_most_s = 2 * self.scenario.duration_s  # The duration is only an estimate.
+        self._outage = self._faults.begin_outage(label, faults, [self.scenario.name], at_most_s)
 
     def end_outage(self) -> None:
         self.note_end_of_outage()
@@ -216,21 +215,14 @@ class ScenarioRun:
 
     def note_end_of_outage(self) -> None:
         """Read the disk while the buffers are fullest, and note when the first outage ends."""
-        self._read_disk()
+        self._readings.read_disk()
         if self._first_outage_ended_s is None:
             self._first_outage_ended_s = self._recorder.now_s()
 
     def scrape(self) -> None:
-        """Store the shippers' own metrics, and read what they have on the disk."""
-        self._last_scrape_s = self._recorder.now_s()
-        for name, pods in self._testbed.shipper_pods(self.context.node).items():
-            self.shippers[name].sightings += pods
-            for pod in pods:
-                self._record_metrics(name, pod)
-        self._read_disk()
+        self._readings.inspect_shippers()
 
     def add_proof(self, proof: Proofs) -> None:
-        """Note whether a step has really happened, to all shippers or to each by name."""
         for name, shipper in self.shippers.items():
             shipper.proofs.append(proof if isinstance(proof, Proof) else proof[name])
 
@@ -242,41 +234,65 @@ class ScenarioRun:
         return self.context.clock.now_s() - self._wait_began_s
 
     def _outcome(self, shipper: ShipperTracker) -> ShipperOutcome:
-        senders = shipper.arrivals.describe_other_senders(self.context.pods, self.context.node)
-        if senders:
-            shipper.fail_proof(
-                f"{senders}, which can hide a loss here. "
-                "Let each shipper read only the pods of its own node."
-            )
         return shipper.outcome(shipper.meter.cost(self._steps_ended_s, self._first_outage_ended_s))
 
-    def _record_sample(self) -> None:
-        """Record a point of the scenario's chart."""
-        self._last_sample_s = self._recorder.now_s()
-        written = self.written
-        arrived = {name: min(written, shipper.arrived) for name, shipper in self.shippers.items()}
+
+class _Readings:
+    """Takes the periodic readings of a scenario. Its times are on the recorder's clock."""
+
+    def __init__(self, run: ScenarioRun, recorder: Recorder) -> None:
+        self._run = run
+        self._testbed = run.context.testbed
+        self._node = run.context.node
+        self._recorder = recorder
+
+        self._last_point_s = 0.0
+        self._last_usage_s = 0.0
+        self._last_scrape_s = 0.0
+
+    def take_those_due(self) -> None:
+        if self._recorder.now_s() - self._last_point_s >= SAMPLE_INTERVAL_S:
+            self.record_chart_point()
+        if self._recorder.now_s() - self._last_usage_s >= USAGE_INTERVAL_S:
+            self._read_usage()
+        if self._recorder.now_s() - self._last_scrape_s >= SCRAPE_INTERVAL_S:
+            self.inspect_shippers()
+
+    def record_chart_point(self) -> None:
+        self._last_point_s = self._recorder.now_s()
+        run = self._run
+        written = run.written
+        arrived = {name: min(written, shipper.arrived) for name, shipper in run.shippers.items()}
         self._recorder.record(
-            results.LINES_EVENT, scenario=self.scenario.name, written=written, arrived=arrived
+            results.LINES_EVENT, scenario=run.scenario.name, written=written, arrived=arrived
         )
 
+    def inspect_shippers(self) -> None:
+        """Note the shippers' pods, store their own metrics, and read their use of the disk."""
+        self._last_scrape_s = self._recorder.now_s()
+        for name, pods in self._testbed.shipper_pods(self._node).items():
+            self._run.shippers[name].sightings += pods
+            for pod in pods:
+                self._record_metrics(name, pod)
+        self.read_disk()
+
+    def read_disk(self) -> None:
+        with contextlib.suppress(LabError):  # A missing reading only makes the figures coarser.
+            for name, size_bytes in self._testbed.disk_bytes(self._node).items():
+                self._run.shippers[name].meter.add_disk(size_bytes)
+
+    def _read_usage(self) -> None:
+        self._last_usage_s = self._recorder.now_s()
+        with contextlib.suppress(LabError):
+            for name, usage in self._testbed.usage(self._node).items():
+                self._run.shippers[name].meter.add(self._recorder.now_s(), usage)
+
     def _record_metrics(self, name: str, pod: ShipperPod) -> None:
-        values = self._testbed.scrape(name, self.context.node, pod)
-        if values:
+        if values := self._testbed.scrape(name, self._node, pod):
             self._recorder.record(
                 results.SCRAPE_EVENT,
-                scenario=self.scenario.name,
+                scenario=self._run.scenario.name,
                 shipper=name,
                 process=f"{pod.name}/{pod.restarts}",
                 values=values,
             )
-
-    def _read_usage(self) -> None:
-        self._last_usage_s = self._recorder.now_s()
-        with contextlib.suppress(LabError):  # A missing reading only makes the figures coarser.
-            for name, usage in self._testbed.usage(self.context.node).items():
-                self.shippers[name].meter.add(self._recorder.now_s(), usage)
-
-    def _read_disk(self) -> None:
-        with contextlib.suppress(LabError):
-            for name, size_bytes in self._testbed.disk_bytes(self.context.node).items():
-                self.shippers[name].meter.add_disk(size_bytes)

@@ -18,17 +18,19 @@ from lab.shippers.scenarios.context import ScenarioContext
 from lab.shippers.shipper_pods import ShipperPod
 
 WAIT_MIN_S = 2.0
-"""The pods read their orders five times a second, so they have surely stopped after this time."""
+"""The pods check five times a second what they should write, so by then they have stopped."""
 
 Baselines = Mapping[tuple[str, Output], Baseline]
-"""This has the share of lines that a config's sampler drops, by shipper name and output."""
+"""This has the share of lines that a config drops on purpose, by shipper name and output."""
 
 
 class ShipperTracker:
     """Follows one shipper through one scenario.
 
+    After the scenario, call `begin_wait`, then `recount` until `is_final`, and then `outcome`.
+
     Attributes:
-        counters: follows the lines of each output.
+        counters: follows the lines of each output as they arrive.
         counts: the latest count of each output that must deliver every line.
         sightings: the shipper's pods on the node, each time that they were listed.
     """
@@ -50,21 +52,29 @@ class ShipperTracker:
     @property
     def arrived(self) -> int:
         """Return the lines that the slowest output has delivered."""
-        return min(self.counters[output].arrived for output in self.arrivals.counted)
+        return min(self.counters[output].arrived for output in self.arrivals.required_outputs)
 
     def fail_proof(self, evidence: str) -> None:
         """Note why the scenario says nothing about this shipper."""
         self.proofs.append(Proof(happened=False, evidence=evidence))
 
+    def check_senders(self) -> None:
+        observation = self.arrivals.describe_other_senders(self._context.pods, self._context.node)
+        if observation:
+            self.fail_proof(
+                f"{observation}, which can hide a loss here. "
+                "Let each shipper read only the pods of its own node."
+            )
+
     def begin_wait(self, wait: Wait, written: Mapping[str, int], now_s: float) -> None:
         self.wait = wait
         self._wait_began_s = now_s
         for counter in self.counters.values():
-            counter.begin_wait(written, now_s, wait.pause_s)
+            counter.begin_wait(written, now_s, wait.silence_s)
 
     def recount(self, baselines: Baselines, now_s: float) -> None:
         self.counts = {}
-        for output in self.arrivals.counted:
+        for output in self.arrivals.required_outputs:
             baseline = baselines.get((self.name, output), Baseline())
             self.counts[output] = self.counters[output].count(baseline, now_s, self.wait.at_most_s)
 
@@ -73,11 +83,10 @@ class ShipperTracker:
         now_s = self._context.clock.now_s()
         for output, count in self.counts.items():
             counter = self.counters[output]
-            if count.still_arriving or counter.is_repeating(now_s):
-                return False
-            if count.lost and counter.since_last_line_s(now_s) < self.wait.next_retry_s:
-                return False
-            if now_s - self._wait_began_s < self._wait_needed_s(count):
+            is_sending = count.still_arriving or counter.is_repeating(now_s)
+            may_retry = count.lost > 0 and counter.since_last_line_s(now_s) < self.wait.retry_gap_s
+            is_too_early = now_s - self._wait_began_s < self._wait_needed_s(count)
+            if is_sending or may_retry or is_too_early:
                 return False
         return True
 
@@ -97,21 +106,24 @@ class ShipperTracker:
         if self.sightings and worst.is_incomplete:
             log_tail = self._context.testbed.log_tail(self.name, self.sightings[-1])
 
-        # The other scenarios of the round can make the wait longer than planned.
-        waited_s = self._context.clock.now_s() - self._wait_began_s
-        pause_s = self.wait.unlikely_pause_s
-
+        planned_restarts = self._context.restarts
         return ShipperOutcome(
             count=worst,
             proof=Proof.of_steps(self.proofs),
-            restarts=max(0, self._restarts() - self._context.restarts),
+            restarts=max(0, self._observed_restarts() - planned_restarts),
             oom_killed=self._was_oom_killed(),
             log_tail=log_tail,
             outputs=counts_by_title if len(self.counters) > 1 else {},
             silent_outputs=tuple(output.title for output in silent_outputs),
             cost=cost,
-            longer_pause_s=pause_s if waited_s < pause_s else 0.0,
+            longer_pause_s=self._uncovered_pause_s(),
         )
+
+    def _uncovered_pause_s(self) -> float:
+        """Return the config's longest pause between retries, or 0 if the wait has covered it."""
+        # The other scenarios of the round can make the wait longer than planned.
+        waited_s = self._context.clock.now_s() - self._wait_began_s
+        return self.wait.uncovered_pause_s if waited_s < self.wait.uncovered_pause_s else 0.0
 
     def _new_counter(self, output: Output) -> ScenarioCount:
         return ScenarioCount(
@@ -119,26 +131,26 @@ class ShipperTracker:
             pods=self._context.pods,
             line_bytes=self._context.line_bytes,
             flush_s=self.deployment.flush_s,
-            samples=self.deployment.samples,
+            has_sampler=self.deployment.samples,
             rate_limit=self.deployment.rate_limit,
             line_bytes_max=SERVERS[output.kind].line_bytes_max,
             rejected=self._context.rejected_lines,
         )
 
     def _wait_needed_s(self, count: Count) -> float:
+        """Return the shortest wait: all of it if stuck, or until no retry can fill a gap."""
         if count.stuck:
             return self.wait.at_most_s
         return self.wait.retries_over_s if count.missing else WAIT_MIN_S
 
-    def _restarts(self) -> int:
-        """Return how often the shipper's containers have restarted since the first sighting."""
+    def _observed_restarts(self) -> int:
+        """Return the restarts so far. A pod that went from 2 to 3, and a new one at 1, give 2."""
         if not self.sightings:
             return 0
         latest_restarts_by_pod = {pod.uid: pod.restarts for pod in self.sightings}
         return sum(latest_restarts_by_pod.values()) - self.sightings[0].restarts
 
     def _was_oom_killed(self) -> bool:
-        """Return whether a container ran out of memory after the first sighting."""
         for pod in self.sightings:
             first = self.sightings[0]
             if pod.oom_killed and (pod.uid != first.uid or pod.restarts > first.restarts):

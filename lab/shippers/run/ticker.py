@@ -5,13 +5,13 @@ second, each of which reads what the pods have written and what has arrived at t
 """
 
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from lab.core.cluster import Cluster
 from lab.core.errors import Unavailable
 from lab.history.recorder import Recorder
-from lab.shippers.run.cost_meter import IdleCpu
+from lab.shippers.run.cost_meter import SaturationMeter
 from lab.shippers.run.scenario_run import ScenarioRun
 from lab.shippers.testbed import Testbed
 
@@ -26,37 +26,44 @@ class Ticker:
 
     Attributes:
         check_for_abort: raises an error if the test must stop.
-        runs: the scenarios that get the readings.
-        is_frozen: whether the lab has frozen the destinations, so that they cannot be read.
         written: the lines written by the last tick, by stream. A pod has one stream for its
             counted lines, and one for its heartbeats.
-        idle: the history of the machine's spare CPU.
     """
 
     cluster: Cluster
     testbed: Testbed
     recorder: Recorder
     check_for_abort: Callable[[], None]
-    runs: list[ScenarioRun] = field(default_factory=list)
-    is_frozen: bool = False
     written: Mapping[str, int] = field(default_factory=dict)
-    idle: IdleCpu = field(default_factory=IdleCpu)
+    saturation: SaturationMeter = field(default_factory=SaturationMeter)
+    _runs: list[ScenarioRun] = field(default_factory=list)
+    _reads_destinations: bool = True
+
+    def watch(self, runs: Iterable[ScenarioRun]) -> None:
+        self._runs += runs
+
+    @contextlib.contextmanager
+    def without_reading_destinations(self) -> Iterator[None]:
+        """Leave the destinations alone, because a frozen one would not answer."""
+        self._reads_destinations = False
+        yield
+        self._reads_destinations = True
 
     def tick(self) -> bool:
-        """Let a moment pass and take all readings. Return whether the destinations were read."""
+        """Let a moment pass and take all readings. Return whether the arrivals are up to date."""
         self.check_for_abort()
         self.cluster.clock.sleep(TICK_S)
         self.written = self.testbed.written()
-        with contextlib.suppress(Unavailable):
-            self.idle.add(self.recorder.now_s(), self.cluster.nodes.machine_cpu())
+        with contextlib.suppress(Unavailable):  # A missing reading only makes one window longer.
+            self.saturation.add(self.recorder.now_s(), self.cluster.nodes.machine_cpu())
 
         has_fresh_read = False
-        if not self.is_frozen:
+        if self._reads_destinations:
             with contextlib.suppress(Unavailable):  # The final count reports a lasting error.
                 self.read_destinations(READ_TIMEOUT_S)
                 has_fresh_read = True
 
-        for run in self.runs:
+        for run in self._runs:
             run.observe(self.written)
         return has_fresh_read
 

@@ -28,7 +28,10 @@ USUAL_ORDER = Order(LINES_PER_S)
 
 
 class Observer(Protocol):
-    """Records what a scenario does, and injects its faults."""
+    """Records what a scenario does, and injects its faults.
+
+    A step may call `mark`, `scrape` and `inject`. For outages, it uses the `ScenarioContext`.
+    """
 
     def add_proof(self, proof: Proofs) -> None:
         """Note what shows that a step has happened, or that it has not."""
@@ -83,7 +86,7 @@ class ScenarioContext:
         return self.pods[0] + HEARTBEAT_SUFFIX
 
     def write(self, order: Order = USUAL_ORDER) -> None:
-        """Make the first pod follow this order until it gets another, or the scenario ends."""
+        """Make the first pod follow this order, with heartbeats added, until it gets another."""
         self._is_writing = True
         self.line_bytes |= order.sizes
         with_heartbeats = replace(order, heartbeats_per_s=HEARTBEATS_PER_S)

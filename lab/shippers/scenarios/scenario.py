@@ -16,8 +16,8 @@ from lab.shippers.scenarios.steps.outages import Reconnect
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.topics import RecreateTopics
 
-Selection = Literal["quick", "default", "thorough"]
-"""Each selection includes the ones before it."""
+Tier = Literal["quick", "default", "thorough"]
+"""`--quick` runs the first tier, a usual test the first two, and `--thorough` all."""
 
 
 class _Period(NamedTuple):
@@ -32,28 +32,26 @@ class Scenario:
     """Describes one way to lose a line.
 
     Args:
-        name: its name for `--scenario` and `--accept`.
         title: says what happens, in a sentence without a full stop.
-        selection: the smallest selection that has it.
-        frozen: the destination answers no node throughout. Such scenarios share one outage,
-            and the shorter ones start later.
-        on_all_nodes: it runs on every node at once.
+        destination_frozen: the destination is paused for all nodes from start to end. Such
+            scenarios share one outage, and the shorter ones start later.
+        on_all_nodes: a copy of it runs on every node at once.
         copy_of: the name of the scenario that runs on all nodes, if this is one node's copy.
-        decided_by: the name of the shipper whose result matters, or "" for all. Once it has
-            delivered every line, the wait for the others' late lines is not extended.
+        decided_by: the only shipper whose result matters, or "" for all. `lab shipper fix` names
+            its patched shipper, so that the test need not wait long for the original's lines.
     """
 
     name: str
     title: str
     steps: Sequence[Step]
-    selection: Selection = "thorough"
-    frozen: bool = False
+    tier: Tier = "thorough"
+    destination_frozen: bool = False
     on_all_nodes: bool = False
     copy_of: str = ""
     decided_by: str = ""
 
     @property
-    def original(self) -> str:
+    def base_name(self) -> str:
         """Return the name without a node's suffix: `outage` for the copy `outage-node1`."""
         return self.copy_of or self.name
 
@@ -67,9 +65,12 @@ class Scenario:
         return sum(period.seconds for period in self._periods() if period.in_outage)
 
     @property
-    def affects_all_nodes(self) -> bool:
-        """Return whether the scenario needs a round of its own."""
+    def needs_own_round(self) -> bool:
+        """Return whether it deletes the topics, which disturbs the shippers on all nodes."""
         return any(isinstance(step, RecreateTopics) for step in self.steps)
+
+    def applies_to(self, deployment: Deployment) -> bool:
+        return not self.why_not_applicable(deployment)
 
     def why_not_applicable(self, deployment: Deployment) -> str:
         """Return a clause that says why a step does not apply to this shipper, or an empty text."""
@@ -92,7 +93,7 @@ class Scenario:
         ]
 
     def run(self, context: ScenarioContext) -> Waiting:
-        """Take the steps, and end the outage that they have left."""
+        """Take the steps, and end the outage that they have left. This yields during each wait."""
         for step in self.steps:
             proof = yield from step.run(context)
             if proof:
@@ -113,21 +114,21 @@ class Scenario:
         )
 
     def to_yaml(self) -> str:
-        """Return the scenario as a file for `--scenario`."""
         nodes = "all" if self.on_all_nodes else 1
         title = json.dumps(self.title)
         lines = [f"name: {self.name}", f"title: {title}", f"nodes: {nodes}", "steps:"]
 
         # In a file, a frozen destination becomes a step that cuts the node off.
-        if self.frozen:
+        if self.destination_frozen:
             lines.append("  - {step: cut-off, seconds: 2}")
         lines += [f"  - {_as_yaml(step)}" for step in self.steps]
         return "\n".join(lines) + "\n"
 
     def _periods(self) -> Iterator[_Period]:
+        """Yield a period for each step. One that begins an outage counts wholly as a part of it."""
         in_outage = False
         for step in self.steps:
-            in_outage = step.is_outage_after(before=in_outage) or self.frozen
+            in_outage = step.is_outage_after(before=in_outage) or self.destination_frozen
             extra_s = step.longer_in_outage_s if in_outage else 0.0
             yield _Period(step.duration_s + extra_s, in_outage)
 
@@ -135,7 +136,7 @@ class Scenario:
 def _as_yaml(step: Step) -> str:
     """Return a step with its settings, such as `{step: cut-off, seconds: 2}`."""
     settings = [f"step: {step.name}"]
-    for key, value in step:
+    for key, value in step.model_dump().items():
         settings.append(f"{key}: {value:g}" if isinstance(value, float) else f"{key}: {value}")
     return "{" + ", ".join(settings) + "}"
 

@@ -9,6 +9,7 @@ The search has three stages, in each of which a *round* runs one sequence on eac
 
 from collections.abc import Collection, Mapping, Sequence
 from itertools import combinations
+from typing import TypeVar
 
 import numpy as np
 
@@ -26,7 +27,7 @@ from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 from lab.shippers.scenarios.steps.step import Step
 from lab.shippers.scenarios.steps.writing import RotateLog
 
-EVENTS: tuple[type[Step], ...] = (
+STEP_TYPES: tuple[type[Step], ...] = (
     UpdateShipper,
     KillShipperStep,
     DeletePods,
@@ -42,8 +43,12 @@ RECONNECT_CHANCE = 0.25
 """This share of the outages ends before the sequence does."""
 ROUND_OVERHEAD_S = 45.0
 """A round needs about this long for new shippers and for late lines."""
+LENGTHS = range(2, 5)
+"""A random sequence has this many steps, apart from those of an outage."""
+PAUSES_S = range(2, 11)
 SHORTEST_NAME = "shortest-loss"
 
+_Option = TypeVar("_Option")
 _Part = tuple[int, ...]
 """A part has the indexes of the steps that it keeps: `(0, 2)` is the first and the third."""
 
@@ -68,12 +73,12 @@ class _Shrinker:
         parts = {f"shorter-{number}": part for number, part in numbered}
         scenarios = [_scenario(name, self._steps_of(part)) for name, part in parts.items()]
 
-        last_round_s = _time_needed_s([self.shortest()])
-        if not scenarios or _time_needed_s(scenarios) + last_round_s > left_s:
+        final_round_s = _time_needed_s([self.shortest()])
+        if not scenarios or _time_needed_s(scenarios) + final_round_s > left_s:
             return []
 
-        # Rounds take turns: the longest parts show which steps are needed, and the shortest ones
-        # then have only these.
+        # Rounds take turns between long and short parts. If ABD of ABCD is harmless, a loss needs
+        # C, so the next round tries only short parts with C.
         self._longest_first = not self._longest_first
         self.tried |= parts
         return scenarios
@@ -106,14 +111,12 @@ class Search:
 
     Args:
         seed: decides the random sequences. The same seed and results give the same search.
-        nodes: the number of sequences in a round.
-        accepted: scenarios with accepted losses. The step of a one-step scenario is not drawn.
+        accepted: scenarios with accepted losses. The search avoids finding these again.
     """
 
     def __init__(self, seed: int, nodes: int, accepted: Sequence[Scenario] = ()) -> None:
-        single_steps = [scenario for scenario in accepted if len(scenario.steps) == 1]
-        left_out = {type(scenario.steps[0]) for scenario in single_steps if not scenario.frozen}
-        self._events = [event for event in EVENTS if event not in left_out]
+        accepted_types = _accepted_step_types(accepted)
+        self._step_types = [kind for kind in STEP_TYPES if kind not in accepted_types]
         self._seed = seed
         self._random = np.random.default_rng(seed)
         self._nodes = nodes
@@ -137,12 +140,11 @@ class Search:
         self._is_over = True
         return self._shrinker.shortest().copies(self._nodes)
 
-    def report(self, losers: Mapping[str, Collection[str]]) -> None:
-        """Take the result of a round: the shippers that lost lines, by scenario."""
+    def report(self, losers_by_scenario: Mapping[str, Collection[str]]) -> None:
         if self._shrinker is None:
-            self._follow_first_loss(losers)
+            self._follow_first_loss(losers_by_scenario)
         elif not self._is_over:
-            for scenario, shippers in losers.items():
+            for scenario, shippers in losers_by_scenario.items():
                 self._shrinker.report(scenario, shippers)
 
     def result(self) -> Exploration:
@@ -167,25 +169,34 @@ class Search:
         return scenarios
 
     def _draw_steps(self) -> list[Step]:
-        """Draw two to four events, and usually an outage that begins early among them."""
-        random = self._random
-        length = random.integers(2, 5)  # numpy excludes the upper bound.
-        kinds = [self._events[random.integers(len(self._events))] for _ in range(length)]
+        length = self._pick(LENGTHS)
+        step_types = [self._pick(self._step_types) for _ in range(length)]
+        if self._random.random() < OUTAGE_CHANCE:
+            self._insert_outage(step_types)
+        return [step_type(seconds=self._pick(PAUSES_S)) for step_type in step_types]
 
-        if random.random() < OUTAGE_CHANCE:
-            outage_index = int(random.integers(2))
-            outage = (CutOff, RefuseConnections)[random.integers(2)]
-            kinds.insert(outage_index, outage)
-            if random.random() < RECONNECT_CHANCE:
-                kinds.insert(random.integers(outage_index + 1, len(kinds)), Reconnect)
-        # Each step ends with a pause of 2 to 10 s.
-        return [kind(seconds=int(random.integers(2, 11))) for kind in kinds]
+    def _insert_outage(self, step_types: list[type[Step]]) -> None:
+        begin = self._pick([0, 1])  # The outage is the first or the second step.
+        outage_types: list[type[Step]] = [CutOff, RefuseConnections]
+        step_types.insert(begin, self._pick(outage_types))
+        if self._random.random() < RECONNECT_CHANCE:
+            step_types.insert(self._pick(range(begin + 1, len(step_types))), Reconnect)
 
-    def _follow_first_loss(self, losers: Mapping[str, Collection[str]]) -> None:
-        losing = [self._drawn[name] for name, shippers in losers.items() if shippers]
+    def _pick(self, options: Sequence[_Option]) -> _Option:
+        return options[int(self._random.integers(len(options)))]
+
+    def _follow_first_loss(self, losers_by_scenario: Mapping[str, Collection[str]]) -> None:
+        losing = [self._drawn[name] for name, losers in losers_by_scenario.items() if losers]
         if losing:
             shortest = min(losing, key=lambda scenario: (len(scenario.steps), scenario.duration_s))
-            self._shrinker = _Shrinker(shortest.steps, shipper=min(losers[shortest.name]))
+            first_by_name = min(losers_by_scenario[shortest.name])
+            self._shrinker = _Shrinker(shortest.steps, shipper=first_by_name)
+
+
+def _accepted_step_types(accepted: Sequence[Scenario]) -> set[type[Step]]:
+    """Return the steps whose loss the user accepts on their own, and not only in an outage."""
+    one_step = [scenario for scenario in accepted if len(scenario.steps) == 1]
+    return {type(scenario.steps[0]) for scenario in one_step if not scenario.destination_frozen}
 
 
 def _scenario(name: str, steps: Sequence[Step], *, on_all_nodes: bool = False) -> Scenario:

@@ -1,7 +1,7 @@
 """Lists the built-in scenarios, and arranges a selection in rounds.
 
-A round is a group of scenarios that run at the same time, each on a node of its own. In a *frozen*
-scenario, the destination answers no node from start to end.
+A round is a group of scenarios that run at the same time, each on a node of its own. A scenario
+without a `tier` runs only with `--thorough`, or if the user names it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -10,7 +10,7 @@ from functools import partial
 from typing import get_args
 
 from lab.core.errors import Refused
-from lab.shippers.scenarios.scenario import Scenario, Selection
+from lab.shippers.scenarios.scenario import Scenario, Tier
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
 from lab.shippers.scenarios.steps.pods import (
@@ -30,16 +30,20 @@ from lab.shippers.scenarios.steps.topics import RecreateTopics
 from lab.shippers.scenarios.steps.writing import FillLog, RotateLog, Write, WriteBacklog
 
 # The control has no fault. Its 2,000 lines show to a few percent how much a config's sampler drops.
-CONTROL = Scenario("control", "Nothing goes wrong", [Write(seconds=10, lines_per_s=200)], "quick")
+CONTROL = Scenario(
+    "control", "Nothing goes wrong", [Write(seconds=10, lines_per_s=200)], tier="quick"
+)
 
 _UPDATE = [Write(seconds=5), UpdateShipper()]
-# Shippers store their offsets at least every 10 s.
+# Shippers store their offsets at least every 10 s, so they have done so before the kill.
 _KILL = [Write(seconds=15), KillShipperStep()]
 # librdkafka and the Collector give a line up after 300 s. At this rate, the log is not rotated.
-_OUTAGE = [Write(seconds=315, lines_per_s=20)]
+_OUTLAST_RETRIES = [Write(seconds=315, lines_per_s=20)]
 _reject = partial(RejectRequestsStep, seconds=30)
+_frozen = partial(Scenario, destination_frozen=True)
 
-# Fluent Bit has 16,384 tasks, and 40 pods take 40 of them in each second of an outage.
+# Fluent Bit can retry at most 16,384 chunks. At one chunk for each pod and second, 40 pods reach
+# that limit after 410 s of an outage.
 BUSY_NODE = Scenario(
     "busy-node",
     "40 pods write while the destination refuses connections",
@@ -48,43 +52,40 @@ BUSY_NODE = Scenario(
 
 SCENARIOS = [
     CONTROL,
-    Scenario("rolling-update", "The shipper gets a rolling update", _UPDATE, "quick"),
-    Scenario("short-lived-pods", "Pods live for two seconds", [RunShortLivedPods()], "default"),
+    Scenario("rolling-update", "The shipper gets a rolling update", _UPDATE, tier="quick"),
+    Scenario(
+        "short-lived-pods", "Pods live for two seconds", [RunShortLivedPods()], tier="default"
+    ),
     Scenario(
         "long-lines",
         "Lines above 16 KB are split by the container runtime",
         [WriteLongLines()],
-        "default",
+        tier="default",
     ),
-    Scenario("oversized-line", "One line is larger than 1 MiB", [WriteOversizedLine()], "default"),
     Scenario(
+        "oversized-line", "One line is larger than 1 MiB", [WriteOversizedLine()], tier="default"
+    ),
+    # These scenarios pause the destination for all nodes.
+    _frozen(
         "outage",
         "The destination is away for more than five minutes",
-        _OUTAGE,
-        "default",
-        frozen=True,
+        _OUTLAST_RETRIES,
+        tier="default",
     ),
+    _frozen(
+        "update-in-outage", "The shipper gets a rolling update in an outage", _UPDATE, tier="quick"
+    ),
+    _frozen("kill-in-outage", "The shipper is killed in an outage", _KILL, tier="quick"),
+    _frozen("backlog", "A backlog outgrows the shipper's queue", [WriteBacklog()], tier="default"),
+    _frozen("deleted-pods", "Pods are deleted in an outage", [DeletePods()], tier="default"),
+    # This one disturbs all nodes.
     Scenario(
-        "update-in-outage",
-        "The shipper gets a rolling update in an outage",
-        _UPDATE,
-        "quick",
-        frozen=True,
+        "topic-recreated",
+        "The topic is deleted and created again",
+        [RecreateTopics()],
+        tier="default",
     ),
-    Scenario("kill-in-outage", "The shipper is killed in an outage", _KILL, "quick", frozen=True),
-    Scenario(
-        "backlog",
-        "A backlog outgrows the shipper's queue",
-        [WriteBacklog()],
-        "default",
-        frozen=True,
-    ),
-    Scenario(
-        "deleted-pods", "Pods are deleted in an outage", [DeletePods()], "default", frozen=True
-    ),
-    Scenario(
-        "topic-recreated", "The topic is deleted and created again", [RecreateTopics()], "default"
-    ),
+    # These combine or repeat faults on one node.
     Scenario(
         "backlog-then-update",
         "In one outage, a backlog builds up and the shipper is updated",
@@ -125,6 +126,7 @@ SCENARIOS = [
         "A pod is replaced under the same name",
         [Write(seconds=5), ReplacePod(seconds=10)],
     ),
+    # Here a server is up, but rejects lines.
     Scenario("status-429", "The server answers 429 for 30 s", [_reject(reason="429")]),
     Scenario("status-500", "The server answers 500 for 30 s", [_reject(reason="500")]),
     Scenario("status-503", "The server answers 503 for 30 s", [_reject(reason="503")]),
@@ -140,6 +142,7 @@ SCENARIOS = [
     Scenario(
         "large-batch", "A burst of lines exceeds the server's limit for a request", [WriteBurst()]
     ),
+    # These look for the side effects of long retries.
     Scenario("rejected-line", "The server rejects one line every time", [WriteRejectedLine()]),
     Scenario(
         "dead-output",
@@ -173,25 +176,27 @@ def find_scenarios(names: Iterable[str], from_files: Sequence[Scenario] = ()) ->
     return [scenario for scenario in scenarios if scenario.name in wanted]
 
 
-def scenarios_of(selection: Selection) -> list[Scenario]:
-    """Return the built-in scenarios of a selection."""
-    selections = get_args(Selection)
-    included = selections[: selections.index(selection) + 1]
-    return [scenario for scenario in SCENARIOS if scenario.selection in included]
+def scenarios_of(tier: Tier) -> list[Scenario]:
+    """Return the built-in scenarios of a tier and of the smaller ones."""
+    tiers = get_args(Tier)
+    included = tiers[: tiers.index(tier) + 1]
+    return [scenario for scenario in SCENARIOS if scenario.tier in included]
 
 
 def arrange_rounds(scenarios: Sequence[Scenario], nodes: int) -> list[list[Scenario]]:
-    """Group the scenarios that can run at the same time, one on each node."""
-    local = [scenario for scenario in scenarios if not scenario.affects_all_nodes]
+    """Group the scenarios that can run at the same time, one on each node.
 
-    # A frozen destination takes lines from no node, so such scenarios only run with each other.
-    rounds = []
-    for frozen in (False, True):
-        alike = [scenario for scenario in local if scenario.frozen == frozen]
-        single = [scenario for scenario in alike if not scenario.on_all_nodes]
-        rounds += [single[first : first + nodes] for first in range(0, len(single), nodes)]
-        rounds += [scenario.copies(nodes) for scenario in alike if scenario.on_all_nodes]
+    First come the rounds with a running destination, then those that freeze it for all nodes, and
+    last the scenarios that need a round of their own.
+    """
+    shareable = [scenario for scenario in scenarios if not scenario.needs_own_round]
+    running = [scenario for scenario in shareable if not scenario.destination_frozen]
+    frozen = [scenario for scenario in shareable if scenario.destination_frozen]
+    own_rounds = [[scenario] for scenario in scenarios if scenario.needs_own_round]
+    return [*_fill_nodes(running, nodes), *_fill_nodes(frozen, nodes), *own_rounds]
 
-    # The scenarios that disturb all shippers come last.
-    rounds += [[scenario] for scenario in scenarios if scenario.affects_all_nodes]
-    return rounds
+
+def _fill_nodes(scenarios: Sequence[Scenario], nodes: int) -> list[list[Scenario]]:
+    on_one_node = [scenario for scenario in scenarios if not scenario.on_all_nodes]
+    rounds = [on_one_node[first : first + nodes] for first in range(0, len(on_one_node), nodes)]
+    return rounds + [scenario.copies(nodes) for scenario in scenarios if scenario.on_all_nodes]

@@ -4,6 +4,12 @@ This program runs on the workload's image, and needs only the standard library. 
 through a JSON file on the node, the *order* (`lab.shippers.testbed.Order`). Besides the counted
 lines it writes heartbeats, which have their own numbers and show whether the shipper still sends.
 Each of the two has a *tally*, a file with the number of lines so far (`lab.logs.tally`).
+
+This order asks for 50 lines a second, of which line 7 has a text of 20 KB:
+
+    {"lines_per_s": 50, "heartbeats_per_s": 10, "sizes": {"7": 20000}}
+
+Many configs mask text that looks like a secret, so the lines have no long words or numbers.
 """
 
 # pathlib costs as much to import as the rest of this program, and the pod has no Clock.
@@ -26,13 +32,10 @@ TEXT = (
     "served from memory with the upstreams catalog and cart and price "
     "in less time than the budget allows for this page."
 )
-"""The usual message has no long word or number, which a config may mask."""
 WORD_LETTERS = 15
-"""Rules that mask keys usually start at 16 characters or more.
-
-Shorter words would compress the oversized line below 1 MiB.
-"""
+"""Masks usually start at 16 characters. With shorter words, 2 MB would compress to below 1 MiB."""
 _WORDS = TEXT.replace(".", " ").replace(" ", ",") * 40
+"""Texts of up to this length, about 4 KB, are cut from these words."""
 _LETTERS = bytes(b"abcdefghijklmnopqrstuvwxyz"[byte % 26] for byte in range(256))
 """This table for `bytes.translate` turns any byte into a letter."""
 
@@ -46,22 +49,24 @@ def format_line(
 ) -> str:
     """Return a JSON line with a text of `size` bytes, or else with `text`.
 
-    The message states the length of its text, so that a truncated line can be recognized:
+    `status` is an optional further field, whose type a scenario can change. The message states the
+    length of its text, so that a truncated line can be recognized:
 
         {"level": "info", "seq": 7, "message": "line:app-control:7:6:hello."}
     """
-    if size and size <= len(_WORDS):
-        text = _WORDS[: size - 1] + "."
-    elif size:
-        text = _random_text(size)
+    if size:
+        text = _text_of_size(size)
 
     field = "" if status is None else f'"status": {json.dumps(status)}, '
     message = f"line:{name}:{_with_digit_groups(number)}:{_with_digit_groups(len(text))}:{text}"
     return f'{{"level": "info", "seq": {number}, {field}"message": "{message}"}}\n'
 
 
-def _random_text(size: int) -> str:
-    """Return random words, because a server's limit may apply after compression."""
+def _text_of_size(size: int) -> str:
+    if size <= len(_WORDS):
+        return _WORDS[: size - 1] + "."
+
+    # A long text has random words, because a server's limit may apply after compression.
     letters = bytearray(os.urandom(size - 1).translate(_LETTERS))
 
     # Commas separate the words, because a shipper may trim a space where the runtime splits a line.
@@ -80,9 +85,9 @@ class Stream:
 
     def __init__(self, name: str, folder: str) -> None:
         self._name = name
-        self._lines_due = 0.0
+        self._carried_fraction = 0.0
 
-        # The tally is a 64-bit integer in a mapped file, which the lab reads from the node.
+        # The lab reads this file from the node. It has eight counters, and the first is for lines.
         file = os.open(f"{folder}/{name}", os.O_RDWR | os.O_CREAT, 0o644)
         os.ftruncate(file, TALLY_BYTES)
         self._tally = memoryview(mmap.mmap(file, TALLY_BYTES)).cast("Q")
@@ -94,7 +99,7 @@ class Stream:
 
     def write(self, lines: float, order: dict[str, Any]) -> None:
         """Write this many lines as the order says. A fraction carries over to the next call."""
-        whole_lines, self._lines_due = divmod(self._lines_due + lines, 1)
+        whole_lines, self._carried_fraction = divmod(self._carried_fraction + lines, 1)
         last = self.written + int(whole_lines)
         if order.get("lines_max"):
             last = min(last, order["lines_max"])
@@ -103,7 +108,7 @@ class Stream:
         # The order can give single lines a size or a text. The others cycle through usual sizes.
         sizes = order.get("sizes") or {}
         texts = order.get("texts") or {}
-        usual_sizes = order.get("text_bytes") or [None]
+        usual_sizes = order.get("text_bytes") or [None]  # Without a size, a line has `TEXT`.
         status = order.get("status")
 
         batch = []

@@ -26,19 +26,16 @@ class Advice(VerdictPart):
 
 
 def advise(
-    shipper: PlannedShipper, losses: Sequence[str], explainable: Sequence[str]
+    shipper: PlannedShipper, losses: Sequence[str], losses_as_planned: Sequence[str]
 ) -> list[Advice]:
     """Return advice for every loss, or none if the lab has not read the shipper's config.
 
-    Args:
-        shipper: has the fixes that were found when the test was planned.
-        losses: the scenarios with a loss.
-        explainable: those of `losses` that ran as planned. Only they are matched with a fix.
+    Both lists have names of scenarios. Only those that ran as planned are matched with a fix.
     """
     if shipper.program == OTHER_PROGRAM:
         return []
 
-    advice = list(_known_causes(shipper, explainable))
+    advice = list(_known_causes(shipper, losses_as_planned))
     explained = {name for entry in advice for name in entry.scenarios}
     unexplained = [name for name in losses if name not in explained]
     if unexplained:
@@ -104,7 +101,7 @@ def _instruction(fix: PlannedFix) -> str:
 
 def _syslog_ng_advice(shipper: PlannedShipper, losses: Sequence[str]) -> Iterator[Advice]:
     """Yield settings to add by hand, because the lab does not patch syslog-ng."""
-    for fix in syslog_ng.printed_fixes(kafka=bool(shipper.topics)):
+    for fix in syslog_ng.manual_fixes(kafka=bool(shipper.topics)):
         scenarios = [name for name in losses if name in fix.scenarios]
         if not scenarios:
             continue
@@ -126,7 +123,8 @@ def _advice_without_cause(shipper: PlannedShipper, scenarios: list[str]) -> Advi
     cause = "The lab knows no cause of this loss in this config, and no setting that prevents it."
 
     instruction = _SEE_LOG
-    if shipper.topics and shipper.program in (*PATCHED_PROGRAMS, syslog_ng.PROGRAM):
+    writes_to_kafka = bool(shipper.topics)  # The hardened configs all write to Kafka.
+    if writes_to_kafka and shipper.program in (*PATCHED_PROGRAMS, syslog_ng.PROGRAM):
         folder = f"manifests/shippers/{shipper.program}"
         instruction = f"Compare yours with the hardened config in {folder}. {_SEE_LOG}"
     return Advice(scenarios=scenarios, cause=cause, instruction=instruction)

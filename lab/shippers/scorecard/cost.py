@@ -16,6 +16,7 @@ from lab.shippers.results import Cost, CostLimits, PlannedShipper, ShipperOutcom
 REST_SCENARIO = "control"
 """This scenario has no fault, so it shows the CPU use at rest."""
 FULL_LOG_SCENARIO = "update-full-log"
+"""This one updates the shipper while a log file is nearly full, which it may then send again."""
 
 
 class CostVerdict(VerdictPart):
@@ -42,24 +43,21 @@ class _Peak(NamedTuple):
 
 def judge_cost(test: ShipperTest, planned: PlannedShipper) -> list[CostVerdict]:
     """Return the four figures, or none for a test that has no measured cost and no limit."""
-    outcomes = {}
-    for scenario, result in test.results.items():
-        if scenario not in planned.not_applicable and planned.name in result.shippers:
-            outcomes[scenario] = result.shippers[planned.name]
-
+    measured = _measurements(test, planned)
     limits = test.plan.limits
-    is_measured = any(outcome.cost != Cost() for outcome in outcomes.values())
-    if not is_measured and limits == CostLimits():
+    is_measured = any(outcome.cost != Cost() for outcome in measured.values())
+    has_limits = limits != CostLimits()
+    if not is_measured and not has_limits:
         return []
 
-    at_rest = _outcomes_of_copies(test, outcomes, REST_SCENARIO)
+    at_rest = _of_scenario(test, measured, REST_SCENARIO)
     rest_cores = [outcome.cost.cpu_cores for outcome in at_rest if outcome.cost.cpu_cores]
-    updates = _outcomes_of_copies(test, outcomes, FULL_LOG_SCENARIO)
+    updates = _of_scenario(test, measured, FULL_LOG_SCENARIO)
     proven_updates = [outcome for outcome in updates if outcome.proof.happened]
 
-    memory = _peak(outcomes, lambda cost: cost.memory_bytes)
-    disk = _peak(outcomes, lambda cost: cost.disk_bytes)
-    burst = _peak(outcomes, lambda cost: cost.burst_cores)
+    memory = _peak(measured, lambda cost: cost.memory_bytes)
+    disk = _peak(measured, lambda cost: cost.disk_bytes)
+    burst = _peak(measured, lambda cost: cost.burst_cores)
     return [
         _judge_bytes("memory", memory, limits.memory_bytes),
         _judge_bytes("disk", disk, limits.disk_bytes),
@@ -68,20 +66,28 @@ def judge_cost(test: ShipperTest, planned: PlannedShipper) -> list[CostVerdict]:
     ]
 
 
-def _outcomes_of_copies(
-    test: ShipperTest, outcomes: Mapping[str, ShipperOutcome], original: str
+def _measurements(test: ShipperTest, shipper: PlannedShipper) -> dict[str, ShipperOutcome]:
+    measured = {}
+    for scenario, result in test.results.items():
+        if scenario not in shipper.not_applicable and shipper.name in result.shippers:
+            measured[scenario] = result.shippers[shipper.name]
+    return measured
+
+
+def _of_scenario(
+    test: ShipperTest, measured: Mapping[str, ShipperOutcome], name: str
 ) -> list[ShipperOutcome]:
-    """Return the outcomes of a scenario. There are several if it ran on all nodes."""
-    copies = [scenario.name for scenario in test.plan.scenarios if scenario.original == original]
-    return [outcomes[name] for name in copies if name in outcomes]
+    """Return the measurements of a scenario. There are several if it ran on all nodes."""
+    runs = [scenario.name for scenario in test.plan.scenarios if scenario.base_name == name]
+    return [measured[run] for run in runs if run in measured]
 
 
 def _peak(
-    outcomes: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float | None]
+    measured: Mapping[str, ShipperOutcome], figure: Callable[[Cost], float | None]
 ) -> _Peak | None:
     """Return the highest value of a figure in any scenario, or None if it was never measured."""
     peaks = []
-    for scenario, outcome in outcomes.items():
+    for scenario, outcome in measured.items():
         value = figure(outcome.cost)
         if value is not None:
             peaks.append(_Peak(value, scenario))

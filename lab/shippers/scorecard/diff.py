@@ -31,7 +31,7 @@ class ComparedTest:
 
 
 @dataclass(frozen=True, slots=True)
-class _Column:
+class _ShipperResult:
     """Holds one shipper of one test. The default stands for a shipper that the test lacks."""
 
     name: str = ""
@@ -39,21 +39,23 @@ class _Column:
     verdicts: dict[str, ScenarioVerdict] = field(default_factory=dict)
 
 
-def format_text(first: ComparedTest, second: ComparedTest) -> list[str]:
+def full_lines(first: ComparedTest, second: ComparedTest) -> list[str]:
     """Return the whole comparison, including the equal rows."""
     lines = [f"{side.label}: {side.name}: {summarize(side.card)}" for side in (first, second)]
 
     for table in _tables(first, second):
-        rows = [DiffRow("", first.label, second.label, table.change), *table.rows]
-        widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-        lines += ["", table.title]
-        for row in rows:
-            padded_cells = map(str.ljust, row, widths)
-            lines.append("  " + "  ".join(padded_cells).rstrip())
+        head = DiffRow("", first.label, second.label, table.change)
+        lines += ["", table.title, *_aligned([head, *table.rows])]
     return [*lines, "", CAVEAT]
 
 
-def screen_lines(
+def _aligned(rows: list[DiffRow]) -> list[str]:
+    """Pad the cells to equal widths. Unlike `screen.table`, this never cuts one."""
+    widths = [max(map(len, cells)) for cells in zip(*rows, strict=True)]
+    return ["  " + "  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+
+
+def brief_lines(
     first: ComparedTest, second: ComparedTest, room: int, columns: int = screen.COLUMNS
 ) -> list[str]:
     """Return both results and the rows that differ, in at most `room` lines."""
@@ -84,28 +86,31 @@ def render_page(first: ComparedTest, second: ComparedTest) -> str:
 
 def _tables(first: ComparedTest, second: ComparedTest) -> list[DiffTable]:
     tables = []
-    for column_a, column_b in _pair_columns(_columns(first), _columns(second)):
-        names = [column.name for column in (column_a, column_b) if column.name]
+    for result_a, result_b in _pair_shippers(
+        _results_by_shipper(first), _results_by_shipper(second)
+    ):
+        names = [result.name for result in (result_a, result_b) if result.name]
         title = " and ".join(dict.fromkeys(names))
 
-        settings = _differing_settings(column_a.settings, column_b.settings)
+        settings = _differing_settings(result_a.settings, result_b.settings)
         if settings:
             tables.append(DiffTable(f"Settings that differ for {title}", settings))
 
         rows = [
-            _scenario_row(name, column_a.verdicts.get(name), column_b.verdicts.get(name))
-            for name in column_a.verdicts | column_b.verdicts
+            _scenario_row(name, result_a.verdicts.get(name), result_b.verdicts.get(name))
+            for name in result_a.verdicts | result_b.verdicts
         ]
-        tables.append(DiffTable(f"Scorecard of {title}", rows, "missing lines, B less A"))
+        tables.append(DiffTable(f"Scorecard of {title}", rows, change="missing lines, B less A"))
     return tables
 
 
-def _columns(test: ComparedTest) -> dict[str, _Column]:
-    columns = {}
+def _results_by_shipper(test: ComparedTest) -> dict[str, _ShipperResult]:
+    results = {}
     for planned, judged in zip(test.plan.shippers, test.card.shippers, strict=True):
         verdicts = {verdict.scenario: verdict for verdict in judged.scenarios}
-        columns[planned.name] = _Column(planned.name, _settings(test.plan, planned), verdicts)
-    return columns
+        settings = _settings(test.plan, planned)
+        results[planned.name] = _ShipperResult(planned.name, settings, verdicts)
+    return results
 
 
 def _settings(plan: Plan, shipper: PlannedShipper) -> dict[str, str]:
@@ -121,9 +126,9 @@ def _settings(plan: Plan, shipper: PlannedShipper) -> dict[str, str]:
     return settings
 
 
-def _pair_columns(
-    first: dict[str, _Column], second: dict[str, _Column]
-) -> list[tuple[_Column, _Column]]:
+def _pair_shippers(
+    first: dict[str, _ShipperResult], second: dict[str, _ShipperResult]
+) -> list[tuple[_ShipperResult, _ShipperResult]]:
     """Pair the shippers by name. If each test has one shipper left over, pair those two as well."""
     pairs = [(first[name], second[name]) for name in first if name in second]
     only_first = [first[name] for name in first if name not in second]
@@ -132,8 +137,8 @@ def _pair_columns(
     if len(only_first) == len(only_second) == 1:
         pairs.append((only_first[0], only_second[0]))
     else:
-        pairs += [(column, _Column()) for column in only_first]
-        pairs += [(_Column(), column) for column in only_second]
+        pairs += [(result, _ShipperResult()) for result in only_first]
+        pairs += [(_ShipperResult(), result) for result in only_second]
     return pairs
 
 
@@ -156,7 +161,6 @@ def _scenario_row(
 
 
 def _missing_lines(verdict: ScenarioVerdict | None) -> int | None:
-    """Return the number of missing lines, or None if it is not known."""
     if verdict is None or verdict.count is None or verdict.outcome == "unknown":
         return None
     return verdict.count.missing

@@ -28,13 +28,13 @@ def export_junit(test: ShipperTest, card: Scorecard) -> dict[str, bytes]:
         cases += [_scenario_case(test, shipper, verdict) for verdict in shipper.scenarios]
     for shipper in card.shippers:
         cases += _limit_cases(shipper)
-    if card.reasons:
+    if card.reasons:  # These say why the test is incomplete.
         cases.append(JunitCase("the test finished", "error", "\n".join(card.reasons)))
 
     commit = str(test.plan.git.get("commit", "unknown"))
     facts = {"command": test.plan.command, "commit": commit, "outcome": card.outcome}
     times = {"time": f"{test.end_s:.3f}"}
-    if test.plan.started_utc:
+    if test.plan.started_utc:  # JUnit's schema allows no time zone.
         times["timestamp"] = test.plan.started_utc[: len("YYYY-MM-DDThh:mm:ss")]
     return {"junit.xml": render_junit_xml("shipper-test", cases, facts, summarize(card), times)}
 
@@ -47,7 +47,8 @@ def _scenario_case(
         message = f"The loss is accepted. {message}"
 
     for advice in shipper.advice:
-        if verdict.original in advice.scenarios:
+        if verdict.base_scenario in advice.scenarios:
+            # Each of the advice's config lines ends with a line break.
             message += f"\n{advice.cause} {advice.instruction}\n{advice.lines}{advice.note}"
 
     result = test.results.get(verdict.scenario)

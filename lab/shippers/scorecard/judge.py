@@ -35,7 +35,10 @@ RECONNECT_S = 15.0
 
 @dataclass(frozen=True, slots=True)
 class _Case:
-    """Holds what a test has measured of one shipper in one scenario."""
+    """Holds what a test has measured of one shipper in one scenario.
+
+    `result` is that of the whole scenario, and `measured` is this shipper's part of it.
+    """
 
     test: ShipperTest
     shipper: PlannedShipper
@@ -44,12 +47,24 @@ class _Case:
     measured: ShipperOutcome
 
     @property
+    def doubt(self) -> str | None:
+        """Return a sentence that says why the count decides nothing, or None if it is trusted."""
+        count = self.measured.count
+        if not count.written:
+            return "No line was written."
+        if count.is_incomplete:
+            return _doubt_about_loss(self)
+        if not self.measured.proof.happened:
+            return "The scenario did not happen as planned, so it proves nothing."
+        return None
+
+    @property
     def is_loss(self) -> bool:
-        return self.measured.count.is_incomplete and _find_doubt(self) is None
+        return self.measured.count.is_incomplete and self.doubt is None
 
     @property
     def is_accepted(self) -> bool:
-        return self.scenario.original in self.test.plan.accepted
+        return self.scenario.base_name in self.test.plan.accepted
 
     @property
     def duplicates(self) -> int:
@@ -96,6 +111,7 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
     verdicts = [_judge_scenario(test, shipper, scenario) for scenario in test.plan.scenarios]
     cost = judge_cost(test, shipper)
 
+    # A cost can make the outcome worse, but cannot turn a skipped test into a passed one.
     outcomes = [verdict.outcome for verdict in verdicts]
     outcomes += [figure.outcome for figure in cost if figure.outcome != "passed"]
 
@@ -115,7 +131,7 @@ def _judge_shipper(test: ShipperTest, shipper: PlannedShipper) -> ShipperVerdict
 
 def _scenarios_with_loss(verdicts: Iterable[ScenarioVerdict]) -> list[str]:
     """Return the names of the scenarios with a loss. One that ran on all nodes is named once."""
-    names = [verdict.original for verdict in verdicts if verdict.is_loss]
+    names = [verdict.base_scenario for verdict in verdicts if verdict.is_loss]
     return list(dict.fromkeys(names))
 
 
@@ -147,7 +163,7 @@ def _judge_case(case: _Case) -> ScenarioVerdict:
     count = measured.count
 
     outcome = _decide_outcome(case)
-    notes = [*_count_notes(case), *_cause_notes(case)]
+    notes = [*_loss_notes(case), *_output_notes(case), *_cause_notes(case)]
     if case.is_accepted and outcome == "passed":
         notes.append("A loss is accepted here, but there was none.")
 
@@ -157,8 +173,6 @@ def _judge_case(case: _Case) -> ScenarioVerdict:
         metrics = check_own_metrics(case.test, case.shipper, case.scenario.name, count.missing)
         extent = describe_extent(case.test, case.scenario, count)
 
-    # With several outputs, `count` is that of the worst one.
-    worst_outputs = [title for title, output in measured.outputs.items() if output == count]
     return ScenarioVerdict(
         scenario=case.scenario.name,
         outcome=outcome,
@@ -167,7 +181,7 @@ def _judge_case(case: _Case) -> ScenarioVerdict:
         evidence=_as_sentence(measured.proof.evidence),
         notes=notes,
         metrics=metrics,
-        output=worst_outputs[0] if worst_outputs else "",
+        output=_worst_output_title(measured),
         outputs=measured.outputs,
         silent_outputs=list(measured.silent_outputs),
         excess_duplicates=case.excess_duplicates,
@@ -179,29 +193,26 @@ def _judge_case(case: _Case) -> ScenarioVerdict:
     )
 
 
+def _worst_output_title(measured: ShipperOutcome) -> str:
+    """Return the output whose count stands for the shipper, or "" if it has only one."""
+    return next((title for title, count in measured.outputs.items() if count == measured.count), "")
+
+
 def _decide_outcome(case: _Case) -> Outcome:
     failure: Outcome = "accepted" if case.is_accepted else "failed"
     if case.measured.proof.harm:  # Harm does not depend on the count, so no doubt affects it.
         return failure
-    if _find_doubt(case):
+    if case.doubt:
         return "unknown"
     if case.is_loss or case.excess_duplicates:
         return failure
     return "passed"
 
 
-def _find_doubt(case: _Case) -> str | None:
-    """Return a sentence that says why the count decides nothing, or None if it can be trusted."""
+def _doubt_about_loss(case: _Case) -> str | None:
     count = case.measured.count
     result = case.result
-    if not count.written:
-        return "No line was written."
-
-    if not count.is_incomplete and not case.measured.proof.happened:
-        return "The scenario did not happen as planned, so it proves nothing."
-
-    # A truncated line is a loss whatever else happened.
-    if count.cut or not count.is_incomplete:
+    if count.cut:  # A truncated line is a loss whatever else happened.
         return None
 
     if count.still_arriving and not count.stuck:
@@ -211,21 +222,21 @@ def _find_doubt(case: _Case) -> str | None:
         )
 
     # A lack of CPU explains lines that are not sent yet, and files that were not read in time.
-    may_have_been_too_slow = case.scenario.needs_speed and not result.steps_had_spare_cpu
-    if result.saturation and (not count.lost or may_have_been_too_slow):
+    is_only_behind = not count.lost
+    may_have_missed_files = case.scenario.needs_speed and not result.steps_had_spare_cpu
+    if result.saturation and (is_only_behind or may_have_missed_files):
         return "The shipper may only have lacked CPU: test fewer shippers at once."
     return None
 
 
-def _count_notes(case: _Case) -> Iterator[str]:
-    """Yield what a reader must know to interpret the count of lines."""
+def _loss_notes(case: _Case) -> Iterator[str]:
     measured = case.measured
     count = measured.count
 
     if measured.proof.harm:
         yield measured.proof.evidence
-    if doubt := _find_doubt(case):
-        yield doubt
+    if case.doubt:
+        yield case.doubt
 
     if case.shipper.filters and count.lost:
         yield (
@@ -240,6 +251,9 @@ def _count_notes(case: _Case) -> Iterator[str]:
             f"--wait {pause_s + RECONNECT_S:.0f} covers that."
         )
 
+
+def _output_notes(case: _Case) -> Iterator[str]:
+    measured = case.measured
     joined = max(output.joined for output in measured.all_counts)
     if joined:
         yield (
@@ -259,7 +273,6 @@ def _count_notes(case: _Case) -> Iterator[str]:
 
 
 def _cause_notes(case: _Case) -> Iterator[str]:
-    """Yield the circumstances that may have caused a loss."""
     measured = case.measured
     if case.is_loss and case.scenario.worst_case:
         yield f"This is a worst case. {case.scenario.worst_case}"
@@ -280,6 +293,4 @@ def _cause_notes(case: _Case) -> Iterator[str]:
 
 
 def _as_sentence(text: str) -> str:
-    if not text:
-        return ""
-    return text[0].upper() + text[1:].rstrip(".") + "."
+    return text[0].upper() + text[1:].rstrip(".") + "." if text else ""

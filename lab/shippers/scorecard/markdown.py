@@ -24,7 +24,7 @@ _MARKUP = re.compile(
     r"|(?<![^\W_])_"  # an underscore without a letter or digit before it,
     r"|_(?![^\W_])"  # and one without a letter or digit after it. So snake_case is harmless.
 )
-_CODE_OR_PROSE = re.compile(r"(?P<code>`[^`]+`)|[^`]+|`")
+_CODE_OR_PROSE = re.compile(r"(?P<code>`[^`]+`)|[^`]+|`")  # The last part is a stray backtick.
 _ENTITIES = {
     "&": "&amp;",
     "<": "&lt;",
@@ -42,26 +42,34 @@ def render_markdown(plan: Plan, card: Scorecard, folder: Path) -> str:
     title = wording.OUTCOME_TITLES[card.outcome].lower()
     lines = [f"## Shipper test: {title}", "", f"Result: {escape(wording.summarize(card))}", ""]
     lines += _table(card.shippers)
-
-    for sentence in wording.remarks(card):
-        lines += ["", escape(sentence)]
-    if card.exploration and card.exploration.shortest:
-        lines += ["", *code_block(card.exploration.shortest.rstrip(), "yaml")]
-    for planned in plan.shippers:
-        if planned.untested:
-            untested = escape(" ".join(planned.untested))
-            lines += ["", f"Not tested in {escape(planned.name)}: {untested}"]
+    lines += _remark_lines(plan, card)
 
     commands = fix_commands(plan, card, folder)
     for shipper in card.shippers:
-        details = list(_detail_lines(shipper, commands.get(shipper.name)))
-        if details:
-            summary = f"{_escape_html(shipper.name)}: what happened, and what to change"
-            lines += ["", f"<details><summary>{summary}</summary>", "", *details, "", "</details>"]
+        lines += _folded_details(shipper, commands.get(shipper.name))
 
     if plan.command:
         lines += ["", *code_block(plan.command, "sh")]
     return "\n".join(lines) + "\n"
+
+
+def _remark_lines(plan: Plan, card: Scorecard) -> Iterator[str]:
+    for sentence in wording.remarks(card):  # Each begins with the lab's own words.
+        yield from ("", escape(sentence))
+    if card.exploration and card.exploration.shortest:
+        yield from ("", *code_block(card.exploration.shortest.rstrip(), "yaml"))
+    for planned in plan.shippers:
+        if planned.untested:
+            untested = escape(" ".join(planned.untested))
+            yield from ("", f"Not tested in {escape(planned.name)}: {untested}")
+
+
+def _folded_details(shipper: ShipperVerdict, fix_command: str | None) -> list[str]:
+    details = list(_detail_lines(shipper, fix_command))
+    if not details:
+        return []
+    summary = f"{_escape_html(shipper.name)}: what happened, and what to change"
+    return ["", f"<details><summary>{summary}</summary>", "", *details, "", "</details>"]
 
 
 def _table(shippers: Sequence[ShipperVerdict]) -> Iterator[str]:
@@ -129,7 +137,9 @@ def _detail_lines(shipper: ShipperVerdict, fix_command: str | None) -> Iterator[
 
     for advice in shipper.advice:
         scenarios = escape(join_with_and(advice.scenarios))
-        sentences = with_code(f"{advice.cause} {advice.instruction} {advice.note}".rstrip())
+        sentences = escape_keeping_code(
+            f"{advice.cause} {advice.instruction} {advice.note}".rstrip()
+        )
         yield from ("", f"**For {scenarios}:** {sentences}")
         if advice.lines:
             yield from ("", *code_block(advice.lines.rstrip()))
@@ -146,7 +156,7 @@ def escape(text: str) -> str:
     return _MARKUP.sub(r"\\\g<0>", _escape_html(text))
 
 
-def with_code(text: str) -> str:
+def escape_keeping_code(text: str) -> str:
     """Escape the text, but keep the parts between backticks as code. Not for use in a table."""
     parts = _CODE_OR_PROSE.finditer(text)
     return "".join(_on_one_line(part[0]) if part["code"] else escape(part[0]) for part in parts)

@@ -3,6 +3,7 @@
 import os
 import shlex
 from pathlib import Path
+from typing import NamedTuple
 
 from lab.shippers.results import Plan
 from lab.shippers.scorecard.advice import can_be_patched
@@ -14,10 +15,15 @@ FIX_COMMANDS_MAX = 3
 _OPTIONS_THAT_FIX_LACKS = {"--variant", "--explore", "--all-nodes"}
 
 
-def next_steps(
-    plan: Plan, card: Scorecard, folder: Path, *, verbose: bool
-) -> list[tuple[str, str]]:
-    """Return the commands to go on with, each with its purpose."""
+class NextStep(NamedTuple):
+    """Holds a command that the user may run next."""
+
+    command: str
+    purpose: str
+
+
+def next_steps(plan: Plan, card: Scorecard, folder: Path, *, verbose: bool) -> list[NextStep]:
+    """Return the commands to go on with. Unless `verbose`, only a few that can run are listed."""
     shippers_by_command: dict[str, list[str]] = {}
     for name, command in fix_commands(plan, card, folder).items():
         shippers_by_command.setdefault(command, []).append(name)
@@ -30,10 +36,10 @@ def next_steps(
     steps = []
     for command in commands:
         names = " or ".join(shippers_by_command[command])
-        steps.append((command, f"make and prove a patch for {names}"))
+        steps.append(NextStep(command, f"make and prove a patch for {names}"))
 
     open_report = f"lab report {shell_path(folder)} --open"
-    return [*steps, (open_report, "read the counts, the advice and the charts")]
+    return [*steps, NextStep(open_report, "read the counts, the advice and the charts")]
 
 
 def _input_is_missing(command: str) -> bool:
@@ -47,7 +53,7 @@ def _input_is_missing(command: str) -> bool:
     has_suffix = bool(Path(source).suffix) and "://" not in source
     is_path = source.startswith((".", "/")) or has_suffix
 
-    # Unlike the methods of `Path`, these two functions raise no errors.
+    # The methods of `Path` raise an error for an unknown `~user`, or a name that is too long.
     return is_path and not os.path.exists(os.path.expanduser(source))  # noqa: PTH110, PTH111
 
 
@@ -82,7 +88,7 @@ def option_hints(card: Scorecard, folder: Path) -> list[str]:
     for shipper in card.shippers:
         for verdict in shipper.scenarios:
             if verdict.outcome == "failed" and verdict.is_loss:
-                scenario = shlex.quote(verdict.original)
+                scenario = shlex.quote(verdict.base_scenario)
                 return [f"to accept a known loss, add for example: --accept {scenario}"]
     return []
 

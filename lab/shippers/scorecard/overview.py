@@ -34,28 +34,33 @@ METRICS_PHRASES = {
     "no": "counted no loss in",
     "unknown": "were not read in",
 }
-_HEADING_LINES = 2
+"""These complete a sentence such as `Its own metrics counted a part of it in outage.`"""
+_ADVICE_HEADING_LINES = 2
 """The advice begins with a blank line and a heading."""
 
 
 def overview_lines(card: Scorecard, room: int, columns: int = screen.COLUMNS) -> list[StyledLine]:
     """Return at most `room` lines. The advice is cut first, because the report has all of it."""
-    # The verdict and the remarks are limited, so that most of the room is left for the body.
+    # The headline gets at most a quarter of the room and the remarks a third, so the body fits too.
     title = f"{wording.OUTCOME_TITLES[card.outcome]}:"
-    verdict = screen.wrap(f"{title} {wording.headline(card)}", hang=0, columns=columns)
-    verdict = [*screen.first_lines(verdict, room // 4, indent=""), ""]
+    headline = _headline_lines(f"{title} {wording.headline(card)}", room // 4, columns)
     remarks = _remark_lines(card, room // 3, columns)
 
-    body_room = room - len(verdict) - len(remarks)
+    body_room = room - len(headline) - len(remarks)
     if len(card.shippers) == 1:
         body = _single_shipper_lines(card.shippers[0], body_room, columns)
     else:
         body = list(_comparison_lines(card.shippers, columns))
 
-    first, *others = [*verdict, *screen.first_lines(body, body_room), *remarks]
+    first, *others = [*headline, *screen.first_lines(body, body_room), *remarks]
     coloured_title = StyledText(title, STYLES[card.outcome])
     after_title = StyledText(first.removeprefix(title), "bold")
     return [[coloured_title, after_title], *map(_colour_mark, others)]
+
+
+def _headline_lines(sentence: str, room: int, columns: int) -> list[str]:
+    lines = screen.wrap(sentence, hang=0, columns=columns)
+    return [*screen.first_lines(lines, room, indent=""), ""]
 
 
 def _remark_lines(card: Scorecard, room: int, columns: int) -> list[str]:
@@ -76,9 +81,8 @@ def _single_shipper_lines(shipper: ShipperVerdict, room: int, columns: int) -> l
     below_table = _metrics_lines(shipper, columns) + _cost_lines(shipper, columns)
 
     # The whole table is shown only if it leaves a line for each cause of a loss.
-    table_room = room - len(heading) - len(below_table)
-    if shipper.advice:
-        table_room -= _HEADING_LINES + len(shipper.advice)
+    advice_room_min = _ADVICE_HEADING_LINES + len(shipper.advice) if shipper.advice else 0
+    table_room = room - len(heading) - len(below_table) - advice_room_min
     table = _marked_table([_scenario_cells(verdict) for verdict in shipper.scenarios], columns)
     if len(table) > table_room:
         table = _short_table(shipper.scenarios, columns)
@@ -110,7 +114,7 @@ def _scenario_cells(verdict: ScenarioVerdict) -> list[str]:
     elif verdict.outcome == "unknown":
         detail = verdict.notes[0] if verdict.notes else ""
     else:
-        detail = wording.describe_loss(verdict, verb="loses ")
+        detail = wording.describe_loss(verdict, verb="loses")
     return [MARKS[verdict.outcome], verdict.scenario, wording.short_result(verdict), detail]
 
 
@@ -121,7 +125,6 @@ def _marked_table(rows: Sequence[Sequence[str]], columns: int) -> list[str]:
 
 
 def _metrics_lines(shipper: ShipperVerdict, columns: int) -> list[str]:
-    """Return the lines that say in which scenarios the shipper's own metrics showed the loss."""
     scenarios_by_answer: dict[str, list[str]] = {}
     for verdict in shipper.scenarios:
         if verdict.metrics:
@@ -148,7 +151,7 @@ def _cost_lines(shipper: ShipperVerdict, columns: int) -> list[str]:
 
 def _advice_lines(shipper: ShipperVerdict, room: int, columns: int) -> list[str]:
     """Return each cause with what to do about it if there is room, or else the causes that fit."""
-    room -= _HEADING_LINES
+    room -= _ADVICE_HEADING_LINES
     if not shipper.advice or room < 1:
         return []
 
@@ -174,10 +177,14 @@ def _causes_that_fit(causes: Sequence[str], room: int, columns: int) -> list[str
         return list(chain(*paragraphs))
 
     lines: list[str] = []
-    while len(lines) + len(paragraphs[0]) < room:
-        lines += paragraphs.pop(0)
+    left_out = len(paragraphs)
+    for paragraph in paragraphs:
+        if len(lines) + len(paragraph) + 1 > room:  # One line is needed for the count.
+            break
+        lines += paragraph
+        left_out -= 1
     noun = "more cause" if lines else "cause"
-    return [*lines, f"  … {pluralize(len(paragraphs), noun)}"]
+    return [*lines, f"  … {pluralize(left_out, noun)}"]
 
 
 def _comparison_lines(shippers: Sequence[ShipperVerdict], columns: int) -> Iterator[str]:
@@ -193,7 +200,6 @@ def _comparison_lines(shippers: Sequence[ShipperVerdict], columns: int) -> Itera
 
 
 def _count_table(shippers: Sequence[ShipperVerdict], columns: int) -> Iterator[str]:
-    """Yield the missing lines in each scenario, with a column for each shipper's letter."""
     rows = []
     passed = []
     for scenario, verdicts in rows_by_scenario(shippers):

@@ -14,7 +14,7 @@ from lab.shippers.metrics import METRICS, ProgramMetrics, series_selector
 from lab.shippers.results import PlannedShipper, Scrape, ShipperTest
 
 ADMITTED_SHARE_MIN = 0.5
-"""Counters need only show this share of a loss, because they also count other pods' lines."""
+"""The counters admit a loss if they rose by this share of it, and partly if they rose less."""
 
 
 class MetricsAnswer(VerdictPart):
@@ -50,8 +50,8 @@ def check_own_metrics(
 def _check_losses(
     metrics: ProgramMetrics, scrapes: Sequence[Scrape], missing: int
 ) -> MetricsAnswer | None:
-    """Name the counter of dropped lines that rose most, or return None if none rose."""
-    rises = {name: _increase(scrapes, name) for name in metrics.losses}
+    """Compare the sum of the counters with the loss, and name the highest. None means none rose."""
+    rises = {name: _rise(scrapes, name) for name in metrics.losses}
     risen = [name for name in rises if rises[name]]
     if not risen:
         return None
@@ -65,19 +65,20 @@ def _check_losses(
 
 def _check_warnings(metrics: ProgramMetrics, scrapes: Sequence[Scrape]) -> MetricsAnswer:
     for warning in metrics.warnings:
-        if increase := _increase(scrapes, warning):
-            rise = f"{series_selector(warning)} rose by {increase:,.0f}"
-            sentence = f"No metric counted a lost line. {rise}, so alert on that as a warning."
+        if rise := _rise(scrapes, warning):
+            clause = f"{series_selector(warning)} rose by {rise:,.0f}"
+            sentence = f"No metric counted a lost line. {clause}, so alert on that as a warning."
             return MetricsAnswer(admitted="no", sentence=sentence, alert_on=warning)
 
     sentence = "No: none of the metrics that the lab read showed a drop, an error or a retry."
     return MetricsAnswer(admitted="no", sentence=sentence)
 
 
-def _increase(scrapes: Sequence[Scrape], name: str) -> float:
+def _rise(scrapes: Sequence[Scrape], name: str) -> float:
     """Return how far a metric rose above its first value, across restarts of the shipper.
 
     A counter starts at 0 in each new process: the values 10, 15, a restart, and 4 give 9.
+    The peak of each process is used, because a gauge such as a queue's size can fall again.
     """
     peaks: dict[str, float] = {}
     for scrape in scrapes:

@@ -14,7 +14,7 @@ from lab.core.formatting import format_minutes_seconds
 from lab.history.history import History, Sample
 from lab.logs.deployment import DEPLOYMENT_NOTE_HEADINGS
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel
-from lab.report.run import chain
+from lab.report.run.chain import TimeAxis, chart_data
 from lab.shippers.results import LinesSample, PlannedScenario, ShipperTest
 from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.history import shipper_test_of
@@ -45,6 +45,14 @@ class TableRow(NamedTuple):
     cells: list[TableCell]
 
 
+class _Chart(NamedTuple):
+    """Holds a scenario's chart. Its `marks` label the faults on the time axis."""
+
+    panel: Panel
+    legend: list[dict[str, str]]
+    marks: list[dict[str, Any]]
+
+
 def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> str:
     """Return the report of the finished test in `folder`. The same test gives the same bytes."""
     return render_template(
@@ -57,14 +65,18 @@ def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> s
 
 
 def render_live_scorecard(history: History, label: str, version: str) -> tuple[str, str]:
-    """Return the page of a test in progress, and the parts that a browser replaces in place."""
+    """Return the page of a test in progress, and the parts that a browser replaces in place.
+
+    `label` is shown beside the title, and `version` tells the page's script which state it has.
+    """
     test = shipper_test_of(history)
     card = judge_shipper_test(test)
     axis = _time_axis(test, step_s=LIVE_AXIS_STEP_S)
     context = _shared_context(test, card, axis)
 
     # The browser rebuilds the whole page when this checksum changes.
-    layout = (test.plan.started_utc, axis, [panel.id for panel, _, _ in context["charts"]])
+    panel_ids = [_panel_id(test, scenario) for scenario in _begun_scenarios(test)]
+    layout = (test.plan.started_utc, axis, panel_ids)
     context["live"] = {"label": label, "version": version, "layout": crc32(repr(layout).encode())}
     context["rows"] = scorecard_rows(test, card.shippers, is_live=True)
 
@@ -72,19 +84,10 @@ def render_live_scorecard(history: History, label: str, version: str) -> tuple[s
     return page, render_template("scorecard_live_parts.html.j2", **context)
 
 
-def _shared_context(test: ShipperTest, card: Scorecard, axis: chain.TimeAxis) -> dict[str, Any]:
-    """Return the template variables that the finished and the live page have in common."""
-    scenarios = [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]
-    panels = [_scenario_panel(test, scenario) for scenario in scenarios]
+def _shared_context(test: ShipperTest, card: Scorecard, axis: TimeAxis) -> dict[str, Any]:
+    charts = [_chart(test, scenario, axis) for scenario in _begun_scenarios(test)]
 
-    # The page's script draws the charts from `chart_data`, and the template writes their captions.
-    chart_data = chain.chart_data(axis, TIME_AXIS_LABEL, [], panels)
-    charts = []
-    for scenario, panel, chart in zip(scenarios, panels, chart_data["panels"], strict=True):
-        marks = _chart_marks(test, scenario.name, axis)
-        chart.update(height=CHART_HEIGHT_PX, marks=marks)
-        charts.append((panel, [_legend_row(line) for line in panel.lines], marks))
-
+    # The ruler is the time axis above the charts, on which each round is a phase.
     rounds = _round_spans(test, axis)
     return {
         "test": test,
@@ -93,12 +96,24 @@ def _shared_context(test: ShipperTest, card: Scorecard, axis: chain.TimeAxis) ->
         "elapsed": format_minutes_seconds(test.end_s),
         "ruler": {"clock": TIME_AXIS_LABEL, "shades": [], "ticks": axis.ticks(), "phases": rounds},
         "charts": charts,
-        "chart_data": chart_data,
+        "chart_data": _script_data(charts, axis),
         "note_headings": {"untested": "Not tested", **DEPLOYMENT_NOTE_HEADINGS},
     }
 
 
-def _time_axis(test: ShipperTest, step_s: int | None = None) -> chain.TimeAxis:
+def _begun_scenarios(test: ShipperTest) -> list[PlannedScenario]:
+    return [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]
+
+
+def _script_data(charts: Sequence[_Chart], axis: TimeAxis) -> dict[str, Any]:
+    """Return the JSON from which the page's script draws the charts."""
+    drawing = chart_data(axis, TIME_AXIS_LABEL, shaded=[], charts=[chart.panel for chart in charts])
+    for chart, drawn_panel in zip(charts, drawing["panels"], strict=True):
+        drawn_panel.update(height=CHART_HEIGHT_PX, marks=chart.marks)
+    return drawing
+
+
+def _time_axis(test: ShipperTest, step_s: int | None = None) -> TimeAxis:
     """Return an axis over all samples. Its length is rounded up to a multiple of `step_s`."""
     begin_s = min((samples[0].at_s for samples in test.lines.values()), default=0.0)
     end_s = max((samples[-1].at_s for samples in test.lines.values()), default=0.0)
@@ -106,10 +121,10 @@ def _time_axis(test: ShipperTest, step_s: int | None = None) -> chain.TimeAxis:
     length_s = max(end_s - begin_s, 1.0)
     if step_s is not None:
         length_s = step_s * math.ceil(length_s / step_s)
-    return chain.TimeAxis(begin_s, begin_s + length_s, begin_s)
+    return TimeAxis(begin_s, end_s=begin_s + length_s, origin_s=begin_s)
 
 
-def _round_spans(test: ShipperTest, axis: chain.TimeAxis) -> list[dict[str, Any]]:
+def _round_spans(test: ShipperTest, axis: TimeAxis) -> list[dict[str, Any]]:
     """Return the place on the axis of each round, which is a set of scenarios that run together."""
     times_by_round: dict[int, list[float]] = {}
     for scenario in test.plan.scenarios:
@@ -124,19 +139,24 @@ def _round_spans(test: ShipperTest, axis: chain.TimeAxis) -> list[dict[str, Any]
     ]
 
 
-def _scenario_panel(test: ShipperTest, scenario: PlannedScenario) -> Panel:
+def _chart(test: ShipperTest, scenario: PlannedScenario, axis: TimeAxis) -> _Chart:
     samples = test.lines[scenario.name]
 
-    lines = []
+    series = []
     for shipper, tone in zip(test.plan.shippers, itertools.cycle(NODE_COLOURS)):
         arrived = [Sample(sample.at_s, sample.arrived.get(shipper.name)) for sample in samples]
-        lines.append(ChartLine(shipper.name, tone, arrived))
+        series.append(ChartLine(shipper.name, tone, points=arrived))
     written = [Sample(sample.at_s, sample.written) for sample in samples]
-    lines.append(ChartLine("written", "ink", written, "dash"))
+    series.append(ChartLine("written", tone="ink", points=written, style="dash"))
 
-    index = test.plan.scenarios.index(scenario)
-    caption = f"{scenario.title}." if scenario.title else ""
-    return Panel(f"scenario-{index}", scenario.name, "lines", lines, caption)
+    note = f"{scenario.title}." if scenario.title else ""
+    panel = Panel(_panel_id(test, scenario), scenario.name, unit="lines", lines=series, note=note)
+    legend = [_legend_row(line) for line in series]
+    return _Chart(panel, legend, _chart_marks(test, scenario.name, axis))
+
+
+def _panel_id(test: ShipperTest, scenario: PlannedScenario) -> str:
+    return f"scenario-{test.plan.scenarios.index(scenario)}"
 
 
 def _legend_row(line: ChartLine) -> dict[str, str]:
@@ -144,7 +164,7 @@ def _legend_row(line: ChartLine) -> dict[str, str]:
     return {"label": line.label, "tone": line.tone, "style": line.style, "latest": f"{latest:,.0f}"}
 
 
-def _chart_marks(test: ShipperTest, scenario: str, axis: chain.TimeAxis) -> list[dict[str, Any]]:
+def _chart_marks(test: ShipperTest, scenario: str, axis: TimeAxis) -> list[dict[str, Any]]:
     marks = []
     for mark in test.marks_of(scenario):
         until_s = mark.until_s
@@ -166,11 +186,11 @@ def scorecard_rows(
     rows = []
     for index, scenario in enumerate(test.plan.scenarios):
         samples = test.lines.get(scenario.name, ())
-        link = f"{charts_page}#panel-scenario-{index}" if samples else ""
+        link = f"{charts_page}#panel-{_panel_id(test, scenario)}" if samples else ""
 
         cells = []
         for shipper in shippers:
-            verdict = shipper.scenarios[index]
+            verdict = shipper.scenarios[index]  # The verdicts are in the order of the plan.
             if is_live and verdict.count is None and verdict.outcome != "skipped":
                 cells.append(_progress_cell(shipper.name, samples))
             else:

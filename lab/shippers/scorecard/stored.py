@@ -31,19 +31,22 @@ from lab.shippers.scorecard.verdicts import Scorecard
 LINES_KEPT_FREE = 3
 """The screen has an empty line above the result, and `lab example` adds two commands below it."""
 _CSS_CLASSES = {"passed": "quiet", "failed": "fired"}
+"""The list of runs shows these as good and bad. Any other outcome gets the class `unknown`."""
 
 
 @dataclass(frozen=True)
 class JudgedShipperTest(StoredResult):
     """Holds a stored shipper test together with its verdict.
 
-    It can be unpacked like a tuple: `folder, test, scorecard = judge_folder(path)`.
+    `lab.api` returns it, and its users may unpack it as `folder, test, scorecard`. The folder is a
+    field of the base class.
     """
 
     test: ShipperTest
     scorecard: Scorecard
-    title = "shipper test"
-    render_live: ClassVar[LiveRenderer] = render_live_scorecard
+
+    title: ClassVar[str] = "shipper test"
+    render_live: ClassVar[LiveRenderer] = staticmethod(render_live_scorecard)
 
     def __iter__(self) -> Iterator[Any]:
         return iter((self.folder, self.test, self.scorecard))
@@ -102,19 +105,20 @@ class JudgedShipperTest(StoredResult):
         }
 
     def compare(self, second: Self) -> tuple[Iterable[str], str]:
+        """Return the comparison with another test, as lines of text and as an HTML page."""
         side_a = self._as_side("A")
         side_b = second._as_side("B")
-        return diff.format_text(side_a, side_b), diff.render_page(side_a, side_b)
+        return diff.full_lines(side_a, side_b), diff.render_page(side_a, side_b)
 
     def compare_briefly(self, second: Self, room: int, columns: int) -> list[str]:
-        return diff.screen_lines(self._as_side("A"), second._as_side("B"), room, columns)
+        return diff.brief_lines(self._as_side("A"), second._as_side("B"), room, columns)
 
     def print_result(self, console: LabConsole) -> None:
-        room = screen.LINES - LINES_KEPT_FREE - len(self._closing_lines(console))
-
+        """Print the scorecard, and leave room on the screen for `print_paths`, which follows."""
         if console.verbose:
             lines = list(scorecard_lines(self.scorecard))
         else:
+            room = screen.LINES - LINES_KEPT_FREE - len(self._closing_lines(console))
             lines = [BLANK_LINE, *overview.overview_lines(self.scorecard, room, console.columns)]
         for line in lines:
             console.styled_line(line)

@@ -67,7 +67,7 @@ class ScenarioVerdict(VerdictPart):
     repeats: int = Field(0, description="how often the lines around a rejected one arrived again")
 
     @property
-    def original(self) -> str:
+    def base_scenario(self) -> str:
         """Return the scenario's name without a node's suffix: `outage` for `outage-node1`."""
         return self.copy_of or self.scenario
 
@@ -80,6 +80,7 @@ class ScenarioVerdict(VerdictPart):
 
     @property
     def shows_harm(self) -> bool:
+        """Return whether the evidence tells of harm, or of repeats that are too few to be harm."""
         return bool(self.harm or self.repeats)
 
     @property

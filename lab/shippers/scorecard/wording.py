@@ -4,7 +4,9 @@ The functions go from the whole test, through one shipper, down to one scenario.
 *stuck* if it has stopped sending, and *harm* is damage other than a loss, such as a blocked output.
 """
 
+from collections import Counter
 from collections.abc import Iterator, Sequence
+from enum import StrEnum
 
 from lab.core.formatting import NBSP, join_with_and, number, pluralize
 from lab.shippers.results import Count, Exploration
@@ -38,6 +40,12 @@ _HARMS = {
 _LIMIT_VERBS = {"failed": "exceeded its limit on", "unknown": "has no figure for its limit on"}
 
 
+class _Problem(StrEnum):
+    LOSS = "lost lines"
+    OTHER_FAILURE = "failed without a loss"
+    UNKNOWN = "got no verdict"
+
+
 def summarize(card: Scorecard) -> str:
     """Return the result in one sentence, followed by the reasons why the test is incomplete."""
     clauses = [f"{shipper.name} {describe_shipper(shipper)}" for shipper in card.shippers]
@@ -53,23 +61,23 @@ def headline(card: Scorecard) -> str:
     if len(card.shippers) == 1:
         return summarize(card)
 
-    counts = {"lost lines": 0, "failed without a loss": 0, "got no verdict": 0}
-    for shipper in card.shippers:
-        if any(verdict.is_loss for verdict in shipper.scenarios):
-            counts["lost lines"] += 1
-        elif shipper.outcome == "failed":
-            counts["failed without a loss"] += 1
-        elif shipper.outcome == "unknown":
-            counts["got no verdict"] += 1
-
+    counts = Counter(map(_problem_of, card.shippers))
     total = pluralize(len(card.shippers), "shipper")
     clauses: list[str] = []
-    for phrase, count in counts.items():
-        if count:  # Only the first clause names the total.
-            clauses.append(f"{count} {phrase}" if clauses else f"{count} of {total} {phrase}")
+    for problem in _Problem:
+        if count := counts[problem]:  # Only the first clause names the total.
+            clauses.append(f"{count} {problem}" if clauses else f"{count} of {total} {problem}")
 
     sentence = join_with_and(clauses) or f"None of the {total} lost a line"
     return " ".join([f"{sentence}.", *card.reasons])
+
+
+def _problem_of(shipper: ShipperVerdict) -> _Problem | None:
+    if any(verdict.is_loss for verdict in shipper.scenarios):
+        return _Problem.LOSS
+    if shipper.outcome == "failed":
+        return _Problem.OTHER_FAILURE
+    return _Problem.UNKNOWN if shipper.outcome == "unknown" else None
 
 
 def remarks(card: Scorecard) -> Iterator[str]:
@@ -85,7 +93,6 @@ def remarks(card: Scorecard) -> Iterator[str]:
 
 
 def _remarks_on_all_nodes(shipper: ShipperVerdict) -> Iterator[str]:
-    """Yield a sentence for each scenario of which every node ran a copy."""
     copies_by_scenario: dict[str, list[ScenarioVerdict]] = {}
     for verdict in shipper.scenarios:
         if verdict.copy_of:
@@ -113,16 +120,16 @@ def _describe_exploration(exploration: Exploration) -> str:
 def describe_shipper(shipper: ShipperVerdict) -> str:
     """Return the words that follow a shipper's name, such as `lost no line in 4 scenarios`."""
     applicable = sum(verdict.outcome != "skipped" for verdict in shipper.scenarios)
-    total = pluralize(applicable, "scenario")
+    all_scenarios = pluralize(applicable, "scenario")
     unknown = sum(verdict.outcome == "unknown" for verdict in shipper.scenarios)
     losses = [verdict for verdict in shipper.scenarios if verdict.is_loss]
 
     if losses:
-        clauses = list(_loss_clauses(losses, total))
+        clauses = list(_loss_clauses(losses, all_scenarios))
     elif unknown:
-        clauses = [f"has no verdict in {unknown} of {total}"]
+        clauses = [f"has no verdict in {unknown} of {all_scenarios}"]
     else:
-        clauses = [f"lost no line in {total}"]
+        clauses = [f"lost no line in {all_scenarios}"]
 
     clauses += _other_problem_clauses(shipper)
     if losses and unknown:
@@ -170,34 +177,32 @@ def short_result(verdict: ScenarioVerdict) -> str:
     if count is None:
         return "does not apply" if verdict.outcome == "skipped" else "not counted"
 
-    parts = []
-    if count.is_incomplete:
-        parts.append(_describe_missing(verdict, count))
+    problems = [_describe_missing(verdict, count)] if count.is_incomplete else []
     if verdict.harm:
-        parts.append(verdict.harm)
-    if not parts:
-        if verdict.outcome == "unknown":
-            return "unknown: not proven"
-        parts.append("no loss")
+        problems.append(verdict.harm)
+    if verdict.outcome == "unknown" and not problems:
+        return "unknown: not proven"
 
-    text = ", ".join([*parts, *_side_notes(verdict, count)])
+    # A pass or a failure is plain from the text. Other outcomes are named: `accepted: 5 lost`.
+    main_result = ", ".join(problems) or "no loss"
+    text = ", ".join([main_result, *_side_notes(verdict, count)])
     return text if verdict.outcome in ("failed", "passed") else f"{verdict.outcome}: {text}"
 
 
 def _describe_missing(verdict: ScenarioVerdict, count: Count) -> str:
     """Return a text such as `425 lost (22 %)` or `stuck, 681 missing (100 %)`."""
-    if count.cut == count.missing:
-        fate = "cut"
-    elif verdict.is_loss and not count.stuck and not count.cut:
-        fate = "lost"
-    else:
-        fate = "missing"
-
     parts = ["stuck"] if count.stuck else []
     if count.missing:
-        parts.append(f"{count.missing:,} {fate} ({_missing_share(count)})")
+        parts.append(f"{count.missing:,} {_fate(verdict, count)} ({_missing_share(count)})")
     text = ", ".join(parts)
     return f"{text} in {verdict.output}" if verdict.output else text
+
+
+def _fate(verdict: ScenarioVerdict, count: Count) -> str:
+    """Return "cut" if all were truncated, "lost" if all are gone for good, and else "missing"."""
+    if count.cut == count.missing:
+        return "cut"
+    return "lost" if verdict.is_loss and not count.stuck and not count.cut else "missing"
 
 
 def _missing_share(count: Count) -> str:
@@ -238,7 +243,7 @@ def describe_loss(verdict: ScenarioVerdict, verb: str = "") -> str:
     """Return what a loss means outside the lab, such as `2 s of logs at each update`, or ""."""
     parts = ["worst case"] if verdict.worst_case else []
     if verdict.extent:
-        parts.append(verb + verdict.extent)
+        parts.append(f"{verb} {verdict.extent}" if verb else verdict.extent)
     return ", ".join(parts)
 
 
@@ -249,7 +254,7 @@ def cell_detail(verdict: ScenarioVerdict) -> str:
         _, _, reason = verdict.notes[0].partition("because ")
         return reason.removesuffix(".")
 
-    loss = describe_loss(verdict, verb="loses ")
+    loss = describe_loss(verdict, verb="loses")
     parts = [loss] if loss else []
     if verdict.metrics:
         parts.append(METRICS_CLAUSES[verdict.metrics.admitted])

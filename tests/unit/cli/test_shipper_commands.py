@@ -181,7 +181,9 @@ def planned(monkeypatch, tmp_path):
     def run(test, *_, **__):
         tests.append(test)
         return store(
-            tmp_path / f"run-{len(tests)}", {"outage": [outcome(lost=200)]}, accepted=test.accepted
+            tmp_path / f"run-{len(tests)}",
+            {"outage": [outcome(lost=200)]},
+            accepted=test.accepted_names,
         ), 0
 
     monkeypatch.setattr(shipper_test, "run", run)

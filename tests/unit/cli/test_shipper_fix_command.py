@@ -57,7 +57,9 @@ class MadeUpLab:
         names = [one.name for scenarios in test.rounds for one in scenarios]
         outcomes = {name: [self.outcome(name, config) for config in configs] for name in names}
         return RunOutcome(
-            store(out, outcomes, shippers=test.stored_plan().shippers, accepted=test.accepted),
+            store(
+                out, outcomes, shippers=test.stored_plan().shippers, accepted=test.accepted_names
+            ),
             "completed",
             "",
             None,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.shippers.planning.tried_pairs import untried_sentences
+from lab.shippers.planning.tried_pairs import untried_pair_warnings
 from tests.support.shipper_inputs import load, manifests, refusal
 
 INPUT = "[INPUT]\n    Name tail\n    Path /var/log/containers/*.log\n"
@@ -84,14 +84,14 @@ def test_removed_component_is_the_first_warning_and_the_lab_takes_no_blame(tmp_p
     deployment = load(tmp_path, {"main.yaml": COLLECTOR}, image=image)
     for part in ("exporter loki/main", "line 4", "in 0.131.0", "--image", "--version"):
         assert part in deployment.warnings[0]
-    assert untried_sentences(deployment) == []
+    assert untried_pair_warnings(deployment) == []
 
 
 @pytest.mark.parametrize("image", [f"{CONTRIB}:0.130.1", "registry.example/own-collector:2.0"])
 def test_older_or_own_image_gets_no_warning(tmp_path, image):
     deployment = load(tmp_path, {"main.yaml": COLLECTOR}, image=image)
     assert deployment.warnings == ()
-    assert untried_sentences(deployment)
+    assert untried_pair_warnings(deployment)
 
 
 def test_unused_component_is_judged_by_the_image_of_the_manifests(tmp_path):

@@ -7,7 +7,7 @@ from lab.logs.deployment import ShipperInput
 from lab.logs.formats.tree import ConfigEdit
 from lab.logs.inputs.detect import read_input
 from lab.shippers.advice import PATCHED_PROGRAMS
-from lab.shippers.advice.syslog_ng import printed_fixes
+from lab.shippers.advice.syslog_ng import manual_fixes
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.edit_lines import describe_edit
 from lab.shippers.fixes.edits import AddArgument, AddVolume, Fix, SetSecurityContext
@@ -47,7 +47,7 @@ output.kafka: {hosts: ["kafka.example:9092"], topic: logs}
 
 def planned(*inputs, **options):
     return (
-        shipper_plan._load_and_plan(ShipperRequest.of(*inputs, **options), terminal())
+        shipper_plan._read_request(ShipperRequest.of(*inputs, **options), terminal())
         .stored_plan()
         .shippers
     )
@@ -168,13 +168,13 @@ def test_failure_in_finding_fixes_does_not_stop_the_test(tmp_path, monkeypatch):
 def test_hardened_syslog_ng_has_every_printed_setting_and_the_default_has_none():
     default, hardened = planned("syslog-ng", "syslog-ng-lossless")
     assert (default.applied_fixes, default.advice) == ((), None)
-    assert hardened.applied_fixes == tuple(fix.name for fix in printed_fixes()) != ()
+    assert hardened.applied_fixes == tuple(fix.name for fix in manual_fixes()) != ()
 
 
 def test_printed_advice_fits_the_output_and_limits_its_buffer():
-    assert {"kafka" in fix.model_dump_json().lower() for fix in printed_fixes(kafka=False)} == {
+    assert {"kafka" in fix.model_dump_json().lower() for fix in manual_fixes(kafka=False)} == {
         False
     }
     assert {
-        "disk-buf-size" in fix.lines for fix in printed_fixes() if "disk-buffer" in fix.lines
+        "disk-buf-size" in fix.lines for fix in manual_fixes() if "disk-buffer" in fix.lines
     } == {True}

@@ -11,13 +11,13 @@ from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
-LONG_SIZES = {100: 20_000, 200: 40_000, 300: 300_000}
-"""These are the bytes of the long lines, by line number.
+BYTES_BY_LINE_OFFSET = {100: 20_000, 200: 40_000, 300: 300_000}
+"""The 100th line after the step's start has 20 KB, and so on.
 
-They are above the runtime's limit, and above common buffers of 32 and 256 KB.
+The sizes are above the runtime's limit, and above common buffers of 32 and 256 KB.
 """
-OVERSIZED_NUMBER = 205
-"""The oversized line has this number, so that it shares one write with its neighbours."""
+OVERSIZED_OFFSET = 205
+"""The pod writes ten lines at a time, so this line shares one write with its neighbours."""
 OVERSIZED_BYTES = 2_000_000
 """The line still has more than 1 MiB after compression."""
 WRITE_TIMEOUT_S = 20.0
@@ -29,20 +29,20 @@ class WriteLongLines(Step):
     """The pod writes lines of 20, 40 and 300 KB among short ones."""
 
     name = "write-long-lines"
-    action_s = max(LONG_SIZES) / LINES_PER_S
+    action_s = max(BYTES_BY_LINE_OFFSET) / LINES_PER_S
     seconds: Seconds = 4.0
 
     def run(self, context: ScenarioContext) -> Running:
         splits = yield from _write_and_count_splits(
-            context, LONG_SIZES, "Last long line", self.seconds
+            context, BYTES_BY_LINE_OFFSET, "Last long line", self.seconds
         )
 
-        sizes = ", ".join(f"{size // 1000} KB" for size in LONG_SIZES.values())
+        sizes = ", ".join(f"{size // 1000} KB" for size in BYTES_BY_LINE_OFFSET.values())
         evidence = (
             f"Lines of {sizes} were written among short ones, "
             f"and the runtime split them {splits} times."
         )
-        return Proof(happened=splits >= len(LONG_SIZES), evidence=evidence)
+        return Proof(happened=splits >= len(BYTES_BY_LINE_OFFSET), evidence=evidence)
 
 
 class WriteOversizedLine(Step):
@@ -54,7 +54,7 @@ class WriteOversizedLine(Step):
     action_s = 5.0
 
     def run(self, context: ScenarioContext) -> Running:
-        sizes = {OVERSIZED_NUMBER: OVERSIZED_BYTES}
+        sizes = {OVERSIZED_OFFSET: OVERSIZED_BYTES}
         splits = yield from _write_and_count_splits(context, sizes, "Oversized line", self.seconds)
 
         evidence = (
@@ -67,7 +67,7 @@ class WriteOversizedLine(Step):
 def _write_and_count_splits(
     context: ScenarioContext, sizes: Mapping[int, int], label: str, pause_after_s: float
 ) -> Generator[None, None, int]:
-    """Write lines of these sizes, numbered from now, and return how often the runtime split one."""
+    """Write the long lines, and return how often the runtime split one, or 0 after a timeout."""
     before = context.written()
     sizes_by_number = {before + number: size for number, size in sizes.items()}
     context.write(Order(LINES_PER_S, sizes=sizes_by_number))

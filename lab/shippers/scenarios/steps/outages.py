@@ -2,6 +2,7 @@
 
 The pod writes numbered *heartbeat* lines all the time. An outage is proven if none that it wrote
 after the start has arrived. It lasts through later steps, so that is only checked when it ends.
+Until then, a step yields while it waits, and returns no proof.
 """
 
 from typing import ClassVar
@@ -19,7 +20,7 @@ UNTALLIED_HEARTBEATS = 5
 
 
 class OutageStep(Step):
-    """Begins an outage."""
+    """Begins an outage, and waits `seconds` before the next step. The outage goes on."""
 
     seconds: Seconds = Field(5.0, ge=2)
 
@@ -58,7 +59,7 @@ class _BlockPackets(OutageStep):
         proofs = {}
         for name, arrivals in context.testbed.arrivals.items():
             outputs = arrivals.by_output.values()
-            latest = [lines.highest_number(context.heartbeat_stream) for lines in outputs]
+            latest = [output.highest_number(context.heartbeat_stream) for output in outputs]
             is_cut = all(number <= last_heartbeat for number in latest)
             if is_cut:
                 evidence = f"{self.label} for {took_s:.0f} s, and no new line arrived in that time."

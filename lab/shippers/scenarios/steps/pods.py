@@ -1,13 +1,14 @@
 """Has the scenario steps in which pods come and go, and with them their log files.
 
 A shipper loses the lines that it has not read by the time their file is removed. A step yields
-while it waits, and returns a `Proof`, which says whether it has really happened.
+while it waits, and returns a `Proof`, which says whether it has really happened. Its
+`action_s` is an estimate for the plan, and its `seconds` is the pause at its end.
 """
 
 from collections.abc import Generator, Sequence
 
 from lab.shippers.results import LOGS_REMOVED, Proof
-from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
+from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext, Waiting
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
@@ -22,8 +23,8 @@ SHORT_PODS = 3
 SHORT_POD_LINES = 100
 SHORT_POD_LIFETIME_S = 2.0
 
-START_TIMEOUT_S = 60.0
-"""The kubelet restarts a container at once the first time, and later after 10 to 40 s."""
+POD_TIMEOUT_S = 60.0
+"""A pod gets this long to start, write or end. The slowest case is a restart, after up to 40 s."""
 LOG_REMOVAL_S = 2.0
 """The kubelet needs about this long to stop a deleted pod and to remove its container."""
 
@@ -49,8 +50,9 @@ class DeletePods(Step):
             return all(context.written(pod) >= lines for pod in pods)
 
         finished = yield from context.wait_for(all_finished, 2 * DELETED_POD_WRITING_S)
-        deleted = finished and (yield from _delete_with_logs(context, pods))
-        if not deleted:
+        if finished:
+            yield from _delete_with_logs(context, pods)
+        if not finished or not _logs_are_gone(context, pods):
             evidence = "The pods did not write their lines, or their logs were not removed."
             return Proof(happened=False, evidence=evidence)
 
@@ -100,16 +102,17 @@ class CrashContainer(Step):
         restarts_before = context.testbed.writer_pod(pod).restarts
         last_line = context.written() + 2 * int(LINES_PER_S)  # The crash comes in 2 s.
         context.write(Order(LINES_PER_S, crash_after=last_line))
-        yield from context.wait_for(lambda: context.written() >= last_line, START_TIMEOUT_S)
+        yield from context.wait_for(lambda: context.written() >= last_line, POD_TIMEOUT_S)
         context.observer.mark("Container crashed")
 
         def has_restarted() -> bool:
             return context.testbed.writer_pod(pod).restarts > restarts_before
 
-        restarted = yield from context.wait_for(has_restarted, START_TIMEOUT_S)
-        writes_again = restarted and (yield from _await_next_line(context))
-        if not writes_again:
-            evidence = f"The pod's container was not restarted within {START_TIMEOUT_S:g} s."
+        is_back = yield from context.wait_for(has_restarted, POD_TIMEOUT_S)
+        if is_back:
+            is_back = yield from _await_next_line(context)
+        if not is_back:
+            evidence = f"The pod's container was not restarted within {POD_TIMEOUT_S:g} s."
             return Proof(happened=False, evidence=evidence)
 
         yield from context.sleep(self.seconds)
@@ -131,15 +134,17 @@ class ReplacePod(Step):
         context.observer.mark("Pod replaced")
 
         testbed.delete_writer(pod)
-        gone = yield from context.wait_for(lambda: not testbed.writer_pod(pod).uid, START_TIMEOUT_S)
+        gone = yield from context.wait_for(
+            lambda: not testbed.writer_pod(pod).exists, POD_TIMEOUT_S
+        )
         if not gone:
-            evidence = f"The pod was still there {START_TIMEOUT_S:g} s after its deletion."
+            evidence = f"The pod was still there {POD_TIMEOUT_S:g} s after its deletion."
             return Proof(happened=False, evidence=evidence)
 
         testbed.create_writer(context.node, pod)
         writes_again = yield from _await_next_line(context)
         if not writes_again:
-            evidence = f"The new pod wrote no line within {START_TIMEOUT_S:g} s."
+            evidence = f"The new pod wrote no line within {POD_TIMEOUT_S:g} s."
             return Proof(happened=False, evidence=evidence)
 
         yield from context.sleep(self.seconds)
@@ -149,36 +154,39 @@ class ReplacePod(Step):
 
 def _await_next_line(context: ScenarioContext) -> Generator[None, None, bool]:
     written = context.written()
-    return (yield from context.wait_for(lambda: context.written() > written, START_TIMEOUT_S))
+    return (yield from context.wait_for(lambda: context.written() > written, POD_TIMEOUT_S))
 
 
 def _run_short_lived_pod(context: ScenarioContext) -> Generator[None, None, bool]:
     """Create a pod, let it write its lines, and delete it. Return whether all that happened."""
     pod = f"{context.pods[0]}-{len(context.pods)}"
-    context.pods.append(pod)
+    context.pods.append(pod)  # Its lines are counted too.
+
+    # The order comes first, so that the pod writes from its very start.
     order = Order(SHORT_POD_LINES / SHORT_POD_LIFETIME_S, lines_max=SHORT_POD_LINES)
     context.testbed.order(context.node, pod, order)
     context.testbed.create_writer(context.node, pod)
 
     finished = yield from context.wait_for(
-        lambda: context.written(pod) >= SHORT_POD_LINES, START_TIMEOUT_S
+        lambda: context.written(pod) >= SHORT_POD_LINES, POD_TIMEOUT_S
     )
-    return finished and (yield from _delete_with_logs(context, [pod]))
+    if not finished:
+        return False
+    yield from _delete_with_logs(context, [pod])
+    return _logs_are_gone(context, [pod])
 
 
-def _delete_with_logs(context: ScenarioContext, pods: Sequence[str]) -> Generator[None, None, bool]:
-    """Delete pods that have stopped writing, and return whether their logs are gone."""
-
-    def are_gone() -> bool:
-        return not any(context.testbed.log_files(context.node, pod) for pod in pods)
-
+def _delete_with_logs(context: ScenarioContext, pods: Sequence[str]) -> Waiting:
     context.observer.mark("Pods deleted" if len(pods) > 1 else "Pod deleted")
     for pod in pods:
         context.testbed.delete_writer(pod)
 
     # The kubelet removes a log either at once or in its next garbage collection, up to a minute
     # later. The lab removes what the kubelet has left, so that every test sees the first case.
-    removed_by_kubelet = yield from context.wait_for(are_gone, LOG_REMOVAL_S)
-    if not removed_by_kubelet:
+    removed = yield from context.wait_for(lambda: _logs_are_gone(context, pods), LOG_REMOVAL_S)
+    if not removed:
         context.testbed.remove_logs(context.node, pods)
-    return are_gone()
+
+
+def _logs_are_gone(context: ScenarioContext, pods: Sequence[str]) -> bool:
+    return not any(context.testbed.log_files(context.node, pod) for pod in pods)

@@ -2,6 +2,7 @@
 
 A step yields while it waits, and returns a `Proof` for each shipper, which says whether it has
 really happened. The lab's servers count their rejections, and the proofs cite these counts.
+A step that only provokes a rejection has happened even without one, since a shipper may avoid it.
 """
 
 from collections import Counter
@@ -11,13 +12,14 @@ from lab.faults.freeze_node_shippers import FreezeNodeShippers
 from lab.logs.destinations.destination import Rejecting, Rejection
 from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
-from lab.shippers.scenarios.context import LINES_PER_S, Proofs, ScenarioContext
+from lab.shippers.scenarios.context import LINES_PER_S, USUAL_ORDER, Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.outages import OutageStep
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
 FIELD_S = 5.0  # The pod logs the field with each type for this long.
 BURST_LINES = 9000
+BURST_LINES_PER_S = 100 * BURST_LINES  # At this rate, the pod writes all lines at once.
 BURST_TEXT_BYTES = 900
 """The burst has 9 MB, which is twice the usual limit of a request and fits into one log file."""
 FROZEN_S = 1.0
@@ -66,7 +68,7 @@ class RejectRequestsStep(OutageStep):
 
         context.keep_writing()
         yield from context.sleep(self.seconds)
-        return None
+        return None  # A later step ends the outage, and that records the proof.
 
     def _prove(self, rejections: RejectionCounter) -> Proofs:
         unit = "items" if self.reason == "bulk-items" else "requests"
@@ -95,7 +97,7 @@ class ChangeFieldType(Step):
         context.observer.mark("Type changed")
         context.write(Order(LINES_PER_S, status="timeout"))
         yield from context.sleep(FIELD_S)
-        context.write()
+        context.write(USUAL_ORDER)
         yield from context.sleep(self.seconds)
 
         pod = context.pods[0]
@@ -133,14 +135,15 @@ class WriteBurst(Step):
         freeze = FreezeNodeShippers(fault="freeze-node-shippers", node=context.node)
         thaw = context.observer.inject(freeze)
 
-        # The rate is so high that the pod writes all lines at once.
-        context.write(Order(100 * BURST_LINES, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
+        context.write(Order(BURST_LINES_PER_S, lines_max=last, text_bytes=(BURST_TEXT_BYTES,)))
         is_written = yield from context.wait_for(lambda: context.written() >= last, WRITE_TIMEOUT_S)
-        context.write()
+        context.write(USUAL_ORDER)
         yield from context.sleep(FROZEN_S)
         thaw()
         yield from context.sleep(self.seconds)
+        return self._prove(rejections, is_written=is_written)
 
+    def _prove(self, rejections: RejectionCounter, *, is_written: bool) -> Proofs:
         verb = "wrote" if is_written else "did not write"
         proofs = {}
         for name, count in rejections.by_shipper().items():

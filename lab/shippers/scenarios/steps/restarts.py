@@ -1,7 +1,8 @@
 """Has the scenario steps that restart the log shippers on one node: an update, and a kill.
 
 Several shippers can be under test, each with a pod on that node. A step yields while it waits, and
-returns a `Proof` for each shipper, which says whether that one was really restarted.
+returns a `Proof` for each shipper, which says whether that one was really restarted. Its
+`action_s` is an estimate for the plan, and its `seconds` is the pause at its end.
 """
 
 from collections.abc import Callable, Generator, Mapping
@@ -49,6 +50,7 @@ class UpdateShipper(Step):
         context.keep_writing()
         context.observer.scrape()  # The restart resets the shippers' metrics.
 
+        # A shipper's pods are listed with the oldest first.
         old_pods = {name: pods[0] for name, pods in testbed.shipper_pods(node).items() if pods}
         context.observer.mark("Shipper updated")
         begun_s = context.clock.now_s()
@@ -58,13 +60,13 @@ class UpdateShipper(Step):
         longest_grace_s = max((pod.grace_s for pod in old_pods.values()), default=0)
         timeout_s = longest_grace_s + START_TIMEOUT_S
         checks = {name: partial(_is_replaced, old) for name, old in old_pods.items()}
-        replaced_s = yield from _await_each_shipper(context, checks, timeout_s)
+        replacement_times = yield from _await_each_shipper(context, checks, timeout_s)
         yield from context.wait_for(lambda: testbed.shippers_are_ready(node), READY_TIMEOUT_S)
         yield from context.sleep(self.seconds)
 
         missed = Proof(happened=False, evidence=f"Its pod was not replaced within {timeout_s:g} s.")
         proofs = dict.fromkeys(testbed.deployments, missed)
-        for name, at_s in replaced_s.items():
+        for name, at_s in replacement_times.items():
             took_s = at_s - begun_s
             proofs[name] = _prove_update(old_pods[name], took_s, surges=testbed.surges(name))
         return proofs
@@ -81,15 +83,15 @@ class KillShipperStep(Step):
         context.keep_writing()
         context.observer.scrape()
 
-        old_pods = testbed.shipper_pods(context.node)
+        pod_lists = testbed.shipper_pods(context.node)
         context.observer.mark("Shipper killed")
         testbed.kill_shippers(context.node)
-        context.restarts += 1
+        context.restarts += 1  # The scorecard must not report this restart as the shipper's own.
 
-        checks = {name: partial(_is_back_after_kill, old) for name, old in old_pods.items()}
+        checks = {name: partial(_is_back_after_kill, pods) for name, pods in pod_lists.items()}
         restarted = yield from _await_each_shipper(context, checks, START_TIMEOUT_S)
         yield from context.sleep(self.seconds)
-        return {name: _KILLED if name in restarted else _NOT_KILLED for name in old_pods}
+        return {name: _KILLED if name in restarted else _NOT_KILLED for name in pod_lists}
 
 
 def _await_each_shipper(
@@ -97,15 +99,15 @@ def _await_each_shipper(
 ) -> Generator[None, None, dict[str, float]]:
     """Wait until each shipper's pods pass its check, and return when they did, by shipper."""
     deadline_s = context.clock.now_s() + timeout_s
-    passed_s: dict[str, float] = {}
+    passing_times: dict[str, float] = {}
     while True:
         pods = context.testbed.shipper_pods(context.node)
         for name, check in checks.items():
-            if name not in passed_s and check(pods[name]):
-                passed_s[name] = context.clock.now_s()
+            if name not in passing_times and check(pods[name]):
+                passing_times[name] = context.clock.now_s()
 
-        if len(passed_s) == len(checks) or context.clock.now_s() >= deadline_s:
-            return passed_s
+        if len(passing_times) == len(checks) or context.clock.now_s() >= deadline_s:
+            return passing_times
         yield
 
 

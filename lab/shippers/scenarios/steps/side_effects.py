@@ -5,7 +5,6 @@ send duplicates without end. These steps show whether that happens. An output co
 while the pod's *heartbeats*, which are numbered lines at a steady rate, arrive through it.
 """
 
-from collections import Counter
 from collections.abc import Generator, Mapping, Sequence
 
 from pydantic import Field
@@ -30,7 +29,7 @@ ENDLESS_REPEATS = 6
 """Duplicates count as endless only if they came this often. Usual limits are 1 to 5 retries."""
 ENDLESS_PAUSE_S = 15.0
 """Endless duplicates must also have come within this time before the end of the step."""
-_ONE_OUTPUT = "it needs two outputs that get the same lines, of which one does not write to Kafka"
+_TWO_NEEDED = "it needs two outputs that get the same lines, of which one does not write to Kafka"
 
 
 class WriteFromManyPods(Step):
@@ -59,20 +58,21 @@ class RefuseOneOutput(OutageStep):
 
     name = "refuse-one-output"
     extra_pods = 4
-    """Fluent Bit makes a chunk for each pod and second, and keeps 128 in memory by default."""
+    """Five pods make 5 chunks a second in Fluent Bit, and so fill its 128 in memory in 26 s."""
     seconds: Seconds = Field(60.0, ge=2 * BLOCKED_S)
 
     def why_not_applicable(self, deployment: Deployment) -> str:
-        return "" if _output_to_refuse(deployment.outputs) else _ONE_OUTPUT
+        return "" if _refusable_output(deployment.outputs) else _TWO_NEEDED
 
     def run(self, context: ScenarioContext) -> Running:
         testbed = context.testbed
-        refused = _outputs_to_refuse(context)
-        not_applicable = Proof(happened=False, applies=False, evidence=_ONE_OUTPUT)
+        refused = _refused_by_shipper(context)
+        not_applicable = Proof(happened=False, applies=False, evidence=_TWO_NEEDED)
         proofs = dict.fromkeys(testbed.deployments, not_applicable)
         if not refused:
             return proofs
 
+        # The outage outlasts this step, and reports the proofs when it ends. They are set below.
         context.begin_outage("One output refused", [_refusal(context, refused)], lambda: proofs)
         last_before_outage = latest_written_heartbeat(context)
         _start_other_pods(context, self.extra_pods)
@@ -83,11 +83,9 @@ class RefuseOneOutput(OutageStep):
         flush_s = max(deployment.flush_s for deployment in testbed.deployments.values())
         yield from context.sleep(BLOCKED_S + flush_s)
 
-        for name, dead in refused.items():
+        for name, output in refused.items():
             latest = _arrived_heartbeats(context, name)
-            is_cut = latest.pop(dead) <= last_before_outage
-            blocked = [output for output in latest if latest[output] <= earlier[name][output]]
-            proofs[name] = _prove_dead_output(dead, blocked, is_cut=is_cut)
+            proofs[name] = _prove_refusal(output, last_before_outage, earlier[name], latest)
         return None
 
 
@@ -104,17 +102,17 @@ class WriteRejectedLine(Step):
         return "bulk requests"
 
     def run(self, context: ScenarioContext) -> Running:
-        rejections = RejectionCounter(context, "rejected-line")
+        rejection_counter = RejectionCounter(context, reason="rejected-line")
         number = context.written() + 2 * int(LINES_PER_S)  # This line is written in 2 s.
         context.write(Order(LINES_PER_S, texts={number: REJECTED_TEXT}))
         context.rejected_lines.add(number)
         context.observer.mark("Line rejected")
 
         end_s = context.clock.now_s() + self.seconds
-        repeats_s = yield from _watch_repeats(context, end_s)
+        repeat_times = yield from _watch_repeats(context, end_s)
         return {
-            name: self._prove(count, repeats_s[name], end_s, context.testbed.deployments[name])
-            for name, count in rejections.by_shipper().items()
+            name: self._prove(count, repeat_times[name], end_s, context.testbed.deployments[name])
+            for name, count in rejection_counter.by_shipper().items()
         }
 
     def _prove(
@@ -146,16 +144,15 @@ def _start_other_pods(context: ScenarioContext, count: int) -> list[str]:
     return pods
 
 
-def _outputs_to_refuse(context: ScenarioContext) -> dict[str, Output]:
-    """Return the output to refuse for each shipper that has a suitable one."""
+def _refused_by_shipper(context: ScenarioContext) -> dict[str, Output]:
     refused = {}
     for name, arrivals in context.testbed.arrivals.items():
-        if output := _output_to_refuse(arrivals.delivering):
+        if output := _refusable_output(arrivals.delivering):
             refused[name] = output
     return refused
 
 
-def _output_to_refuse(outputs: Sequence[Output]) -> Output | None:
+def _refusable_output(outputs: Sequence[Output]) -> Output | None:
     """Return the last output with a server of its own, if another output remains."""
     if len(outputs) < 2:
         return None
@@ -164,34 +161,41 @@ def _output_to_refuse(outputs: Sequence[Output]) -> Output | None:
 
 
 def _refusal(context: ScenarioContext, outputs: Mapping[str, Output]) -> CutOffNode:
-    """Return the fault that refuses the node's connections to one output of each shipper."""
-    ports: list[str] = []
+    ports: list[str] = []  # A server returns no port for an output that it does not serve.
     for server in rejecting_servers(context):
         for shipper, output in outputs.items():
             ports += map(str, server.ports(shipper, output))
     return CutOffNode(fault="cut-off-node", node=context.node, ports=ports, refuses=True)
 
 
-def _arrived_heartbeats(context: ScenarioContext, shipper: str) -> Counter[Output]:
+def _arrived_heartbeats(context: ScenarioContext, shipper: str) -> dict[Output, int]:
     """Return the number of the latest heartbeat that has arrived through each output."""
     arrivals = context.testbed.arrivals[shipper]
-    latest = Counter[Output]()
-    for output in arrivals.delivering:
-        latest[output] = arrivals.by_output[output].highest_number(context.heartbeat_stream)
-    return latest
+    return {
+        output: arrivals.by_output[output].highest_number(context.heartbeat_stream)
+        for output in arrivals.delivering
+    }
 
 
-def _prove_dead_output(dead: Output, blocked: Sequence[Output], *, is_cut: bool) -> Proof:
-    if not is_cut:
-        evidence = f"New lines arrived at {dead.title} although it refused connections."
+def _prove_refusal(
+    refused: Output,
+    last_before_outage: int,
+    earlier: Mapping[Output, int],
+    latest: Mapping[Output, int],
+) -> Proof:
+    """Check from the heartbeats' numbers that the refused output stopped, and no other did."""
+    if latest[refused] > last_before_outage:
+        evidence = f"New lines arrived at {refused.title} although it refused connections."
         return Proof(happened=False, evidence=evidence)
 
+    others = [output for output in latest if output != refused]
+    blocked = [output for output in others if latest[output] <= earlier.get(output, 0)]
     if blocked:
         titles = ", ".join(output.title for output in blocked)
-        evidence = f"While {dead.title} refused connections, the output to {titles} stopped too."
+        evidence = f"While {refused.title} refused connections, the output to {titles} stopped too."
         return Proof(happened=True, evidence=evidence, harm="blocked output")
 
-    evidence = f"While {dead.title} refused connections, the other outputs went on."
+    evidence = f"While {refused.title} refused connections, the other outputs went on."
     return Proof(happened=True, evidence=evidence)
 
 
@@ -200,14 +204,14 @@ def _watch_repeats(
 ) -> Generator[None, None, dict[str, list[float]]]:
     """Wait until `end_s`, and return the times at which each shipper sent lines again."""
     duplicates = _count_duplicates(context)
-    repeats_s: dict[str, list[float]] = {name: [] for name in duplicates}
+    repeat_times: dict[str, list[float]] = {name: [] for name in duplicates}
     while context.clock.now_s() < end_s:
         yield
         for name, count in _count_duplicates(context).items():
             if count > duplicates[name]:
-                repeats_s[name].append(context.clock.now_s())
+                repeat_times[name].append(context.clock.now_s())
             duplicates[name] = count
-    return repeats_s
+    return repeat_times
 
 
 def _count_duplicates(context: ScenarioContext) -> dict[str, int]:

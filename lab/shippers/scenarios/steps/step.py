@@ -2,6 +2,13 @@
 
 The fields of a step are its settings in a scenario file, and its docstring describes it in
 `lab shipper scenarios --steps`. Its class variables tell the planner what the step needs.
+
+    class Wait(Step):
+        name = "wait"
+
+        def run(self, context):
+            yield from context.sleep(self.seconds)
+            return Proof(happened=True, evidence="The time has passed.")
 """
 
 from abc import ABC, abstractmethod
@@ -44,9 +51,9 @@ class Step(BaseModel, ABC):
     extra_pods: ClassVar[int] = 0
     """This many further pods must be running, and known to the shippers, from the beginning."""
     opens_log: ClassVar[bool] = False
-    """The first pod gets a new log file, which a shipper may only find at its next scan."""
+    """Set this if the first pod gets a new log file, which a shipper may find only later."""
     needs_speed: ClassVar[bool] = False
-    """The shipper must read a file before it is removed, so a lack of CPU can cause a loss."""
+    """Set this if a lack of CPU can cause a loss, because a file is removed before it is read."""
     worst_case: ClassVar[str] = ""
     """This sentence says how the lab makes the step harder than it usually is."""
 

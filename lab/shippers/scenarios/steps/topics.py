@@ -19,36 +19,37 @@ class RecreateTopics(Step):
     """
 
     name = "recreate-topics"
-    action_s = 3.0
-    seconds: Seconds = 10.0
+    action_s = 3.0  # The topics are gone for this long.
+    seconds: Seconds = 10.0  # The pod then writes for this long into the new topics.
 
     @property
     def needs(self) -> Feature:
         return "topics"
 
     def run(self, context: ScenarioContext) -> Running:
+        # Because of `needs`, the step runs only if a destination has topics.
         servers = context.testbed.destinations
         server = next(server for server in servers if isinstance(server, HasTopics))
-        old_ids = server.topic_ids()
+        old_id_by_topic = server.topic_ids()
 
         def old_topics_are_gone() -> bool:
             # A topic that Kafka has created again in the meantime has a new id.
-            return not old_ids.items() & server.topic_ids().items()
+            return set(old_id_by_topic.items()).isdisjoint(server.topic_ids().items())
 
         def all_topics_exist() -> bool:
-            return old_ids.keys() <= server.topic_ids().keys()
+            return old_id_by_topic.keys() <= server.topic_ids().keys()
 
-        server.delete_topics(list(old_ids))
+        server.delete_topics(list(old_id_by_topic))
         context.observer.mark("Topic deleted")
         deleted = yield from context.wait_for(old_topics_are_gone, TIMEOUT_S)
-        context.write()
+        context.write()  # The pod begins to write while the topics are gone.
         yield from context.sleep(self.action_s)
 
-        server.create_topics(list(old_ids))
+        server.create_topics(list(old_id_by_topic))
         created = yield from context.wait_for(all_topics_exist, TIMEOUT_S)
         yield from context.sleep(self.seconds)
 
-        if old_ids and deleted and created:
+        if old_id_by_topic and deleted and created:
             return Proof(happened=True, evidence="The server reports a new id for each topic.")
         evidence = f"The server did not delete and create the topics within {TIMEOUT_S:g} s."
         return Proof(happened=False, evidence=evidence)

@@ -1,7 +1,8 @@
 """Has the scenario steps that change how much the scenario's pod logs.
 
 Their rates are chosen around the kubelet's rotation, which replaces a log file at 10 MiB. A step
-yields while it waits, and returns a `Proof`, which says whether it has really happened.
+yields while it waits, and returns a `Proof`, which says whether it has really happened. Its
+`seconds` is the time of writing in the first two steps, and a pause afterwards in the other two.
 """
 
 from collections.abc import Generator
@@ -9,23 +10,23 @@ from collections.abc import Generator
 from pydantic import Field
 
 from lab.shippers.results import Proof
-from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
+from lab.shippers.scenarios.context import LINES_PER_S, USUAL_ORDER, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
 
-BACKLOG_ORDER = Order(500.0, text_bytes=(40, 115, 60, 200, 80, 40, 115, 400, 60, 900))
-"""The longest line has 1 KB.
-
-With the runtime's prefixes this is less than 175 KB a second, so a file lasts over a minute.
-"""
+BACKLOG_ORDER = Order(lines_per_s=500.0, text_bytes=(40, 115, 60, 200, 80, 40, 115, 400, 60, 900))
+"""With the runtime's prefixes this is less than 175 KB a second, so a file lasts over a minute."""
 BACKLOG_SHARE_MIN = 0.92
-"""The pod must write this share of its lines. In 220 s, that overfills librdkafka's 100,000."""
-FAST_ORDER = Order(750.0, text_bytes=(900,))
+"""The pod must write this share of its lines: 0.92 * 500 * 220 s overfill librdkafka's queue of
+100,000 messages."""
+FAST_ORDER = Order(lines_per_s=750.0, text_bytes=(900,))
 ROTATION_S = 20.0
-"""`FAST_ORDER` fills 10 MiB in 14 s, and the kubelet checks the size every 10 s."""
+"""`FAST_ORDER` fills a file in 14 s. The kubelet checks every 10 s, so its second check rotates."""
+ROTATION_MARGIN_S = 2 * ROTATION_S
 FULL_LOG_LINES = 38_000
 """These lines take 9 MB, so the kubelet does not rotate the file yet."""
 FULL_LOG_LINES_PER_S = 4000.0
+FILL_TIMEOUT_S = 4 * FULL_LOG_LINES / FULL_LOG_LINES_PER_S
 ROTATION_POLL_S = 2.0
 
 
@@ -64,7 +65,7 @@ class WriteBacklog(Step):
 
         lines = context.written() - written_before
         rotations = len(_rotated_files(context) - rotated_before)
-        context.write()
+        context.write(USUAL_ORDER)
 
         lines_min = BACKLOG_SHARE_MIN * BACKLOG_ORDER.lines_per_s * self.seconds
         evidence = (
@@ -94,13 +95,13 @@ class RotateLog(Step):
         rotations = yield from self._await_rotations(context)
         took_s = context.clock.now_s() - begun_s
 
-        context.write()
+        context.write(USUAL_ORDER)
         yield from context.sleep(self.seconds)
         evidence = f"The kubelet rotated {rotations} of the pod's log files in {took_s:.0f} s."
         return Proof(happened=rotations >= self.times, evidence=evidence)
 
     def _await_rotations(self, context: ScenarioContext) -> Generator[None, None, int]:
-        deadline_s = context.clock.now_s() + (self.times + 2) * ROTATION_S
+        deadline_s = context.clock.now_s() + self.times * ROTATION_S + ROTATION_MARGIN_S
         seen = _rotated_files(context)
         rotations = 0
 
@@ -125,9 +126,9 @@ class FillLog(Step):
     def run(self, context: ScenarioContext) -> Running:
         last = context.written() + FULL_LOG_LINES
         context.write(Order(FULL_LOG_LINES_PER_S, lines_max=last))
-        is_full = yield from context.wait_for(lambda: context.written() >= last, 4 * self.action_s)
+        is_full = yield from context.wait_for(lambda: context.written() >= last, FILL_TIMEOUT_S)
 
-        context.write()
+        context.write(USUAL_ORDER)
         yield from context.sleep(self.seconds)
         verb = "wrote" if is_full else "did not write"
         evidence = f"A pod {verb} {FULL_LOG_LINES:,} lines into its log."

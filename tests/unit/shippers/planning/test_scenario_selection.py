@@ -83,10 +83,10 @@ def test_scenario_on_all_nodes_and_one_that_deletes_topics_get_their_own_rounds(
 
 
 @pytest.mark.parametrize(
-    "scenario", [one for one in SCENARIOS if not one.frozen], ids=lambda one: one.name
+    "scenario", [one for one in SCENARIOS if not one.destination_frozen], ids=lambda one: one.name
 )
 def test_printed_scenario_reads_back_the_same(tmp_path, scenario):
-    assert read(tmp_path, scenario.to_yaml()) == replace(scenario, selection="thorough")
+    assert read(tmp_path, scenario.to_yaml()) == replace(scenario, tier="thorough")
 
 
 @pytest.mark.parametrize(

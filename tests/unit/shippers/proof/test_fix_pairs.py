@@ -44,7 +44,7 @@ def test_each_fix_gets_the_pair_of_its_own_loss(judge):
     )
     found = {
         name: [(pair.scenario, pair.missing_with, pair.missing_without) for pair in pairs]
-        for name, pairs in evidence.pairs.items()
+        for name, pairs in evidence.helped.items()
     }
     assert (found, best) == ({"a": [("outage", 0, 300)], "b": [("backlog", 0, 700)]}, "patched")
 
@@ -80,7 +80,7 @@ def test_on_a_saturated_machine_only_skipped_lines_prove_a_fix(judge, without, i
     )
     evidence.add("test-1", card, versions, [A])
     assert card.shippers[0].scenarios[1].outcome == "unknown"
-    assert [pair.saturated for pair in evidence.pairs["a"]] == [True] * is_proven
+    assert [pair.saturated for pair in evidence.helped["a"]] == [True] * is_proven
 
 
 def test_a_loss_in_another_scenario_proves_nothing(judge):
@@ -93,7 +93,7 @@ def test_a_fix_that_makes_another_scenario_worse_is_left_out(judge):
         return 900 - 400 * len(fixes), 50 if "b" in fixes else 0
 
     evidence, best = evidence_of(judge, [A, B], outcomes_of)
-    assert (evidence.harm["b"][0], evidence.proven(), best) == ("backlog", {"a"}, "without-b")
+    assert (evidence.worsened["b"][0], evidence.proven(), best) == ("backlog", {"a"}, "without-b")
 
 
 def test_one_of_two_fixes_with_the_same_effect_is_proven_by_the_second_test(judge):

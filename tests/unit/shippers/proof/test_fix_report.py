@@ -16,10 +16,10 @@ from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
 from lab.shippers.fixes.edits import CHOICES
 from lab.shippers.proof.comparison import diff_lines, read_comparison
-from lab.shippers.proof.return_cost import LINE_BYTES, ReturnCost, measure_return
+from lab.shippers.proof.return_cost import LINE_BYTES, RecoveryCost, measure_recovery
 from lab.shippers.proof.wording import patch_sentences
 from lab.shippers.results import Cost, LinesSample, Mark, ScenarioResult
-from lab.shippers.scorecard.markdown import with_code
+from lab.shippers.scorecard.markdown import escape_keeping_code
 from tests.support.fakes import FakeClock
 from tests.support.shipper_fixes import DIFF, FIXES, OUTCOMES, store_fix
 from tests.support.shipper_tests import outcome
@@ -141,7 +141,7 @@ def test_generated_sentence_has_no_markup_but_code():
         ["`", "`", "``", "\\", "<i>", "*a*", "[a](b)", "\n", " "],
     )
     for text in ("".join(chance.choice(pieces, 8)) for _ in range(500)):
-        assert set(re.findall(r"<(\w+)", MARKDOWN.render(f"x {with_code(text)}"))) <= {
+        assert set(re.findall(r"<(\w+)", MARKDOWN.render(f"x {escape_keeping_code(text)}"))) <= {
             "p",
             "code",
         }, text
@@ -242,9 +242,10 @@ def test_length_of_the_burst_follows_from_the_speed_after_the_largest_backlog(li
         marks=marks,
         results=dict(zip(names, results, strict=True)),
     )
-    cost = measure_return(test, "old", "new")
-    assert cost == ReturnCost("backlog", 0.1, 0.4, lines_per_s if lines_per_s > 100 else None)
-    assert cost.burst_s(1000 * LINE_BYTES) == burst_s
+    cost = measure_recovery(test, "old", "new")
+    speed = lines_per_s if lines_per_s > 100 else None
+    assert cost == RecoveryCost("backlog", 0.1, 0.4, cost.backlog_lines, speed)
+    assert cost.burst_after_hour_s(1000 * LINE_BYTES) == burst_s
 
 
 def test_the_burst_on_the_busy_node_is_given_too(tmp_path):

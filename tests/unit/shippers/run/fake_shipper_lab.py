@@ -55,12 +55,12 @@ class Lab:
     def prepare(self):
         return self.testbed
 
-    def opened(self, folder):
+    def show_progress(self, folder):
         pass
 
-    def install(self, meanwhile):
+    def install(self, before_pods_start):
         self.is_installed = True
-        meanwhile()
+        before_pods_start()
 
     def uninstall(self):
         self.is_installed = False

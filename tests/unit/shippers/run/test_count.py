@@ -14,7 +14,7 @@ from lab.logs.deployment import RateLimit
 from lab.logs.filtering import Baseline
 from lab.shippers import results
 from lab.shippers.run.scenario_count import ScenarioCount
-from lab.shippers.scenarios.steps.long_lines import LONG_SIZES
+from lab.shippers.scenarios.steps.long_lines import BYTES_BY_LINE_OFFSET
 from lab.shippers.scenarios.writer import format_line
 from lab.shippers.scorecard.judge import judge_shipper_test
 from lab.shippers.scorecard.wording import short_result
@@ -123,10 +123,10 @@ def test_loss_above_a_rate_limit_is_found(limit, keeps, expected):
     assert cell(follow(2000, lines(2000, keeps), 200, rate_limit=limit)) == (expected, 1)
 
 
-@pytest.mark.parametrize("samples", [False, True], ids=["grep", "script"])
-def test_filter_that_matches_no_line_excuses_nothing(samples):
-    broken = follow(2000, lines(2000, lambda number: number > 600), samples=samples)
-    assert [cell(broken, broken), cell(follow(700, GAP, samples=samples), broken)] == [
+@pytest.mark.parametrize("has_sampler", [False, True], ids=["grep", "script"])
+def test_filter_that_matches_no_line_excuses_nothing(has_sampler):
+    broken = follow(2000, lines(2000, lambda number: number > 600), has_sampler=has_sampler)
+    assert [cell(broken, broken), cell(follow(700, GAP, has_sampler=has_sampler), broken)] == [
         ("600 lost", 1),
         ("193 lost", 1),
     ]
@@ -134,7 +134,7 @@ def test_filter_that_matches_no_line_excuses_nothing(samples):
 
 def test_only_a_sampler_gets_a_share():
     texts = lines(2000, lambda number: number % 2)
-    sampler, grep = follow(2000, texts, samples=True), follow(2000, texts)
+    sampler, grep = follow(2000, texts, has_sampler=True), follow(2000, texts)
     assert [cell(sampler, sampler), cell(grep, grep)] == [
         ("no loss, 1,000 filtered", 0),
         ("1,000 lost", 1),
@@ -150,7 +150,7 @@ def test_random_sampler_passes_and_a_long_gap_behind_it_does_not(share):
         return follow(
             written,
             lines(written, lambda number: chance.random() < share and number not in gap),
-            samples=True,
+            has_sampler=True,
         )
 
     for _ in range(5):
@@ -197,7 +197,10 @@ def test_masked_lines_are_not_lost(mask, written):
     assert cell(
         follow(
             written,
-            [pattern.sub("[hidden]", text).encode() for text in lines(written, sizes=LONG_SIZES)],
+            [
+                pattern.sub("[hidden]", text).encode()
+                for text in lines(written, sizes=BYTES_BY_LINE_OFFSET)
+            ],
         )
     ) == (
         "no loss",
@@ -233,4 +236,4 @@ def test_long_line_stays_whole_if_the_shipper_trims_the_runtimes_pieces():
     )
 )
 def test_count_adds_up_for_any_record(parts):
-    cell(follow(1000, [b"".join(parts)], rate_limit=RateLimit(1, 1), samples=True))
+    cell(follow(1000, [b"".join(parts)], rate_limit=RateLimit(1, 1), has_sampler=True))

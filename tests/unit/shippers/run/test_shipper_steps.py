@@ -16,7 +16,7 @@ SIDE_EFFECTS = ("dead-output", "busy-node")
 NEW = [
     scenario.name
     for scenario in SCENARIOS
-    if scenario.selection == "thorough"
+    if scenario.tier == "thorough"
     and not any(step.needs for step in scenario.steps)
     and scenario.name not in SIDE_EFFECTS
 ]
