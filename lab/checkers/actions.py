@@ -18,6 +18,9 @@ from lab.checkers.result import VerdictPart
 from lab.history.experiment import StoredStep
 from lab.history.history import Event, History
 
+ActionStatus = Literal["effective", "no effect", "failed", "not started"]
+"""A started action has "no effect" unless one was measured. One that could not start "failed"."""
+
 _WORDS_BY_FAILED_STATUS = {
     "not started": "never started",
     "no effect": "had no visible effect",
@@ -32,7 +35,7 @@ class ActionResult(VerdictPart):
     step: int | None = Field(
         description="its place in the runbook, from 0; null if it was taken by hand"
     )
-    status: Literal["effective", "no effect", "failed", "not started"]
+    status: ActionStatus
     reason: str = Field(description="the measured effect, or why there is none")
     settings: dict[str, Any] = Field(
         default_factory=dict, description="the settings that it ran with, without its trigger"
@@ -49,7 +52,6 @@ class ActionResult(VerdictPart):
 
     @property
     def is_ineffective_step(self) -> bool:
-        """Return whether this is a step of the runbook that was tried, but had no effect."""
         return self.step is not None and self.status in {"no effect", "failed"}
 
 
@@ -60,18 +62,19 @@ def action_results(history: History, fired_links: Collection[int] = ()) -> list[
     """
     events_by_action = defaultdict(list)
     for event in _action_events(history):
-        events_by_action[event.get("number")].append(event)
+        action_id = event.get("number")
+        events_by_action[action_id].append(event)
 
     attempts = [_read_attempt(events) for events in events_by_action.values()]
     results = [attempt for attempt in attempts if attempt is not None]
 
     attempted = {result.step for result in results}
     steps = history.experiment.runbook
-    for number, step in enumerate(steps):
-        if number not in attempted:
-            reason = _why_not_started(step, steps[:number], attempted, fired_links)
+    for index, step in enumerate(steps):
+        if index not in attempted:
+            reason = _why_not_started(step, steps[:index], attempted, fired_links)
             results.append(
-                ActionResult(action=step.action, step=number, status="not started", reason=reason)
+                ActionResult(action=step.action, step=index, status="not started", reason=reason)
             )
     return results
 
@@ -88,14 +91,13 @@ def _action_events(history: History) -> Iterator[Event]:
 
 
 def _read_attempt(events: Sequence[Event]) -> ActionResult | None:
-    """Return the result of one action from its events, or None if it was never attempted."""
     started = _find_change(events, "started")
     failed = _find_change(events, "failed")
     first = started or failed
     if first is None:
         return None
 
-    status: Literal["effective", "no effect", "failed"]
+    status: ActionStatus
     if witnessed := _find_change(events, "witnessed"):
         status = "effective"
         reason = witnessed.get("evidence", "")
@@ -144,14 +146,17 @@ def _why_not_started(
 
 
 def _awaited_step(step: StoredStep, earlier_steps: Sequence[StoredStep]) -> int | None:
-    """Return the number of the step that this one waits for, if it waits for any."""
+    """Return the index of the step that this one waits for, unless it waits for a link.
+
+    That is the last earlier step with the named action, or without a name the previous step.
+    """
     if step.after_link is not None or not earlier_steps:
         return None
 
     name = step.after_action or step.after_end_of
     if not name:
-        return len(earlier_steps) - 1  # By default, a step follows the previous one.
-    namesakes = [number for number, earlier in enumerate(earlier_steps) if earlier.action == name]
+        return len(earlier_steps) - 1
+    namesakes = [index for index, earlier in enumerate(earlier_steps) if earlier.action == name]
     return max(namesakes, default=None)
 
 
@@ -170,12 +175,12 @@ def inconclusive_reasons(actions: Sequence[ActionResult]) -> list[str]:
 
 
 def missed_action_reasons(actions: Sequence[ActionResult]) -> list[str]:
-    """Name the actions that did not happen, unless there are `inconclusive_reasons`.
+    """Name the actions by hand that did not work, and the steps that never started.
 
-    A missed step alone does not spoil the run: an earlier step may have prevented its trigger.
+    Neither spoils the run. An earlier step may have prevented the trigger of a later one.
     """
     if inconclusive_reasons(actions):
-        return []
+        return []  # The verdict already has these as doubts.
 
     return [
         f"action {result.action} {_WORDS_BY_FAILED_STATUS[result.status]}: {result.reason}"

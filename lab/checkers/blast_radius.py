@@ -25,12 +25,11 @@ REQUESTS_PER_GAP_MIN = 9.0
 """With fewer requests in `POD_DOWN_AFTER_S` on average, a healthy pod may get none by chance."""
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
-
-
 MISSING_POD = "(missing)"
 """A replacement that was never created. Like any pod that does not run, it has no answers."""
 
 _Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
+"""A cluster "may have recovered" if its trouble ended less than `recovery_stable_s` ago."""
 
 
 class PodResult(VerdictPart):
@@ -99,15 +98,15 @@ def measure_blast_radius(history: History, times: RunTimes) -> BlastRadius | Non
     for fault in history.faults:
         hit_nodes.update(fault.nodes or app_nodes)
 
-    answers_s = defaultdict(list)
+    answer_times_by_pod = defaultdict(list)
     for event in times.judged_events(history, "answers"):
         for name in event["pods"]:
-            answers_s[name].append(event.at_s)
+            answer_times_by_pod[name].append(event.at_s)
 
     clusters = []
     for number, nodes in enumerate(nodes_by_cluster, start=1):
         if nodes:
-            followed = _follow_pods(history, times, number, answers_s)
+            followed = _follow_pods(history, times, number, answer_times_by_pod)
             clusters.append(_judge_cluster(history, times, number, nodes, followed, hit_nodes))
 
     pods = [pod for cluster in clusters for pod in cluster.pod_results]
@@ -145,37 +144,41 @@ def unknown_reasons(history: History, times: RunTimes) -> list[str]:
 
 
 def _app_nodes_by_cluster(history: History) -> list[list[str]]:
+    """Return the nodes with pods of each cluster. A run with one cluster records none."""
     settings = history.header.get("settings") or {}
     return list(settings.get("app_nodes_by_cluster", ()))
 
 
 def _follow_pods(
-    history: History, times: RunTimes, cluster: int, answers_s: Mapping[str, list[float]]
+    history: History, times: RunTimes, cluster: int, answer_times_by_pod: Mapping[str, list[float]]
 ) -> list[_FollowedPod]:
-    """Follow each pod that ran in the cluster at the end of the steady phase."""
     events = [event for event in history.events_of("pod") if event.get("cluster") == cluster]
     running = running_pods(event for event in events if event.at_s < times.steady_end_s)
     replacements = _pair_replacements([event for event in events if times.is_judged(event.at_s)])
 
     followed = []
     for node, original in sorted((str(event.get("node")), event["pod"]) for event in running):
-        last = original
-        answered_s = list(answers_s.get(original, ()))
-        while last in replacements:
-            last = replacements.pop(last)
-            answered_s += answers_s.get(last, ())
+        chain = _take_chain(original, replacements)
+        answer_times = sorted(at_s for pod in chain for at_s in answer_times_by_pod.get(pod, ()))
+        pauses = _pauses_between(answer_times, times)
+        gaps_s = [pause for pause in pauses if length_s(pause) > POD_DOWN_AFTER_S]
 
-        pauses_s = _pauses_between(sorted(answered_s), times)
-        gaps_s = [pause_s for pause_s in pauses_s if length_s(pause_s) > POD_DOWN_AFTER_S]
         replaced_at_s = None
-        if last != original:
-            replaced_at_s = min(answers_s.get(last, ()), default=times.end_s)
+        if chain[-1] != original:
+            replaced_at_s = min(answer_times_by_pod.get(chain[-1], ()), default=times.end_s)
         followed.append(_FollowedPod(original, node, gaps_s, replaced_at_s))
     return followed
 
 
+def _take_chain(original: str, replacements: dict[str, str]) -> list[str]:
+    """Return a pod and its successive replacements, which are removed from `replacements`."""
+    chain = [original]
+    while chain[-1] in replacements:
+        chain.append(replacements.pop(chain[-1]))
+    return chain
+
+
 def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
-    """Map each pod that was removed to its replacement, or else to `MISSING_POD`."""
     removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
     removed = dict.fromkeys(event["pod"] for event in removals)
 
@@ -205,18 +208,7 @@ def _judge_cluster(
         if pod.replaced_at_s is not None:
             trouble_ends_s.append(pod.replaced_at_s)
 
-    outcome: _Outcome
-    recovered_after_s = None
-    if not trouble_ends_s:
-        outcome = "unaffected"
-    elif max(trouble_ends_s) >= times.end_s:
-        outcome = "not recovered"
-    elif times.end_s - max(trouble_ends_s) < history.experiment.recovery_stable_s:
-        outcome = "may have recovered"
-    else:
-        outcome = "recovered"
-        recovered_after_s = round(max(trouble_ends_s) - times.steady_end_s, 1)
-
+    outcome, recovered_after_s = _outcome(history, times, max(trouble_ends_s, default=None))
     pods = [
         PodResult(pod=pod.name, node=pod.node, hit=pod.node in hit_nodes, gaps_s=pod.gaps_s)
         for pod in followed
@@ -233,10 +225,21 @@ def _judge_cluster(
     )
 
 
+def _outcome(
+    history: History, times: RunTimes, trouble_end_s: float | None
+) -> tuple[_Outcome, float | None]:
+    if trouble_end_s is None:
+        return "unaffected", None
+    if trouble_end_s >= times.end_s:  # Trouble that never ended has the end of the run as its own.
+        return "not recovered", None
+    if times.end_s - trouble_end_s < history.experiment.recovery_stable_s:
+        return "may have recovered", None
+    return "recovered", round(trouble_end_s - times.steady_end_s, 1)
+
+
 def _lost_nodes_until_s(
     history: History, times: RunTimes, nodes: Sequence[str]
 ) -> dict[str, float]:
-    """Return the end of the last NotReady period of each node that had one."""
     intervals = ready_intervals(history, times.end_s)
 
     lost_until_s = {}

@@ -1,8 +1,8 @@
 """Computes the figures that show how well a run reproduces the incident.
 
-The lab *claims* four things of a reproduction: nodes become NotReady, pods are evicted, reads from
-Consul slow down, and members drop out of the gossip pool. Each claim has a minimum below, but none
-changes the verdict. The *release* is the moment at which the last fault is healed.
+In the *incident* that the lab is modelled on, a flood of logs took down Kubernetes nodes, and then
+Consul. The lab *claims* four things of a reproduction, each with a minimum below. None changes the
+verdict. The *release* is the moment at which the last fault is healed.
 """
 
 from pydantic import Field
@@ -17,10 +17,10 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import timed_values
 from lab.history.history import History
 
-LOST_NODES_MIN = 2
-EVICTED_SHARE_MIN = 0.25
-READ_SLOWDOWN_MIN = 10.0
-GONE_MEMBERS_SHARE_MIN = 0.25
+LOST_NODES_MIN = 2  # Several nodes become NotReady.
+EVICTED_SHARE_MIN = 0.25  # A quarter of the pods is evicted, not counting replacements.
+READ_P99_RATIO_MIN = 10.0  # Reads from Consul take ten times as long.
+GONE_MEMBERS_SHARE_MIN = 0.25  # A quarter of the members drops out of the gossip pool.
 
 
 class Claims(VerdictPart):
@@ -56,11 +56,11 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     evicted_share = count_original_pods(history, times).evicted_share
 
     reads = agent_reads(history)
-    steady_ms = p99_ms_between(reads, times.settled_s, times.steady_end_s)
+    steady_ms = p99_ms_between(reads, *times.steady_period_s)
     later_ms = p99_ms_between(reads, times.from_release_s, times.end_s)
-    slowdown = None
+    p99_ratio = None
     if steady_ms and later_ms is not None:
-        slowdown = later_ms / steady_ms
+        p99_ratio = later_ms / steady_ms
 
     pool_size = steady_pool_size(history, times)
     members_gone_share = len(gone_members(history, times)) / pool_size if pool_size else None
@@ -68,7 +68,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
     minimums_reached = [
         lost_nodes >= LOST_NODES_MIN,
         evicted_share >= EVICTED_SHARE_MIN,
-        slowdown is not None and slowdown >= READ_SLOWDOWN_MIN,
+        p99_ratio is not None and p99_ratio >= READ_P99_RATIO_MIN,
         members_gone_share is not None and members_gone_share >= GONE_MEMBERS_SHARE_MIN,
     ]
     return Claims(
@@ -76,7 +76,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
         pods_evicted_share=evicted_share,
         agent_read_ms_p99_steady=steady_ms,
         agent_read_ms_p99_after_release=later_ms,
-        agent_read_p99_ratio=slowdown,
+        agent_read_p99_ratio=p99_ratio,
         members_gone_share=members_gone_share,
         members_gone_share_at_once=_most_gone_at_once(history, times),
         met=all(minimums_reached),
@@ -86,6 +86,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
 def _most_gone_at_once(history: History, times: RunTimes) -> float | None:
     """Return the largest share of the pool that was gone, beyond that of the steady phase."""
     shares = timed_values(gone_share(history, times))
+    # Members that were gone during the warm-up count as normal too.
     steady_shares = [share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s]
     later_shares = [share for at_s, share in shares if times.is_judged(at_s)]
     if not later_shares:

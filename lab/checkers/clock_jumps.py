@@ -24,17 +24,18 @@ def find_jumps_s(history: History) -> dict[float, int]:
     """Return the length of each jump by its time, such as `{120.5: 45}`."""
     nodes = history.targets(SERIES)
 
-    nodes_by_jump: Counter[tuple[float, int]] = Counter()
+    # One call of the probe reads all leases, so their samples have exactly the same time.
+    node_count_by_jump: Counter[tuple[float, int]] = Counter()
     for node in nodes:
         gaps = timed_values(history.samples(SERIES, node))
         for (earlier_s, earlier_gap_s), (at_s, gap_s) in pairwise(gaps):
             excess_s = gap_s - earlier_gap_s - (at_s - earlier_s)
             if excess_s >= JUMP_S_MIN:
-                nodes_by_jump[at_s, round(excess_s)] += 1
+                node_count_by_jump[at_s, round(excess_s)] += 1
 
     # A jump affects all leases alike, so a third of the nodes, and at least two, must agree on it.
     nodes_min = max(2, len(nodes) / 3)
-    return {at_s: jump_s for (at_s, jump_s), count in nodes_by_jump.items() if count >= nodes_min}
+    return dict(jump for jump, count in node_count_by_jump.items() if count >= nodes_min)
 
 
 def lease_gaps(history: History) -> list[Sample]:
@@ -46,7 +47,7 @@ def lease_gaps(history: History) -> list[Sample]:
 
     corrected: list[Sample] = []
     for node_gaps in by_target(gaps).values():
-        corrected += _without_jumps(node_gaps, jumps_s)
+        corrected += _without_jumps(node_gaps, jumped_at_s=jumps_s.keys())
     return sorted(corrected, key=attrgetter("at_s"))
 
 
@@ -55,20 +56,21 @@ def _without_jumps(gaps: Series, jumped_at_s: Collection[float]) -> Iterator[Sam
 
     For example, samples 2 s apart with the gaps 1, 48, 50 and 1 become 1, 3, 5 and 1.
     """
-    renewed_at_s = 0.0  # The last renewal that was measured without a jump.
+    renewed_at_s = 0.0  # This is the last known renewal. At first, the start of the run stands in.
     includes_jump = False
     for gap in gaps:
         if gap.value is None:
             yield gap
             continue
 
-        # A gap includes the jump until it falls to the time since that renewal, or below.
-        true_gap_s = gap.at_s - renewed_at_s
-        may_include_jump = includes_jump or gap.at_s in jumped_at_s
-        includes_jump = may_include_jump and gap.value > true_gap_s
+        since_known_renewal_s = gap.at_s - renewed_at_s
+        if gap.value <= since_known_renewal_s:
+            includes_jump = False  # The gap is possible without a jump, as after a renewal.
+        elif gap.at_s in jumped_at_s:
+            includes_jump = True
 
         if includes_jump:
-            yield replace(gap, value=round(true_gap_s, 3)) if gap.value else gap
+            yield replace(gap, value=round(since_known_renewal_s, 3)) if gap.value else gap
         else:
             renewed_at_s = gap.at_s - gap.value
             yield gap

@@ -2,14 +2,15 @@
 
 "Vault down", for example, *fires* if no instance is active, if one is sealed, or if logins fail.
 Each of these is a `Condition`: a threshold on one series. The condition that began first gives the
-link its time. The link has recovered when all conditions that were met are over.
+link its time. The link has recovered when all conditions that were met are over. The functions at
+the end help a link to declare its conditions and its report.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.checkers.result import Link, LinkResult
+from lab.checkers.result import Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, first_crossing, latest_time_s, peak_value, recovery_time_s
 from lab.core.reasons import ReasonCode
@@ -24,11 +25,10 @@ class Condition:
         series: the samples after the steady phase.
         threshold: the condition is met at or above this value.
         recovery_threshold: the condition is over at or below this value.
-        description: a clause for the link's reason, with `{peak}` for the largest value.
+        description: a clause for the link's reason, such as "it was up to {peak} s old".
         sustained_s: how long the series must stay at the threshold.
-        began_at_s: returns when the problem began, given the sample that met the condition.
-        summary: a description that names its subject, such as "a Vault instance was sealed". A
-            run's summary uses it if it is given.
+        find_onset_s: returns when the problem began, given the sample that met the condition.
+        summary: the same for the summary of a run, as in "the config was up to {peak} s old".
         explained_by: the numbers of the links that can cause this condition, the likeliest first.
             They override the `Link.causes`.
     """
@@ -38,60 +38,65 @@ class Condition:
     recovery_threshold: float
     description: str
     sustained_s: float = 0.0
-    began_at_s: Callable[[Sample], float] = lambda sample: sample.at_s
+    find_onset_s: Callable[[Sample], float] = lambda sample: sample.at_s
     summary: str = ""
     explained_by: Sequence[int] | None = None
 
-    def with_peak(self, text: str) -> str:
-        """Return the description or the summary with `{peak}` filled in."""
-        peak = peak_value(self.series) or 0
-        return text.format(peak=f"{peak:,.0f}")
+    def describe(self) -> str:
+        return self._with_peak(self.description)
+
+    def summarize(self) -> str:
+        return self._with_peak(self.summary or self.description)
+
+    def _with_peak(self, text: str) -> str:
+        return text.format(peak=f"{peak_value(self.series) or 0:,.0f}")
 
 
 @dataclass(frozen=True, slots=True)
 class _Breach:
-    """Holds a condition that was met, when its problem began, and when it was over, if ever."""
-
     condition: Condition
     began_at_s: float
     recovered_at_s: float | None
 
 
 def judge_conditions(
-    link: Link, conditions: Sequence[Condition], times: RunTimes, quiet_reason: str, **fields: Any
+    link: Link,
+    conditions: Sequence[Condition],
+    times: RunTimes,
+    quiet_reason: str,
+    *,
+    steady: SteadyRange | None = None,
+    peak: float | None = None,
+    evidence: Mapping[str, Any] | None = None,
 ) -> LinkResult:
-    """Return the result of a link that fires if any of the conditions is met.
-
-    The `fields`, such as `peak` and `evidence`, become part of the result in either case.
-    """
+    """Return the result of a link that fires if any of the conditions is met."""
+    evidence = dict(evidence or {})
     breaches = _find_breaches(conditions)
     if not breaches:
-        return link.result("quiet", quiet_reason, **fields)
+        return link.result("quiet", quiet_reason, steady=steady, peak=peak, evidence=evidence)
 
-    first = breaches[0].condition
-    evidence = dict(fields.pop("evidence", {}))
-    evidence["first_condition"] = first.with_peak(first.summary or first.description)
-    if first.explained_by is not None:
-        evidence["explained_by"] = list(first.explained_by)
+    first = breaches[0]
+    evidence["first_condition"] = first.condition.summarize()
+    if first.condition.explained_by is not None:
+        evidence["explained_by"] = list(first.condition.explained_by)
 
-    clauses = [breach.condition.with_peak(breach.condition.description) for breach in breaches]
     return link.result(
         "fired",
-        "; ".join(clauses),
-        fired_at_s=times.firing_time_s(breaches[0].began_at_s),
+        "; ".join(breach.condition.describe() for breach in breaches),
+        fired_at_s=times.firing_time_s(first.began_at_s),
         recovered_at_s=latest_time_s([breach.recovered_at_s for breach in breaches]),
+        steady=steady,
+        peak=peak,
         evidence=evidence,
-        **fields,
     )
 
 
 def _find_breaches(conditions: Sequence[Condition]) -> list[_Breach]:
-    """Return the conditions that were met, in the order in which their problems began."""
     breaches = []
     for condition in conditions:
         if sample := first_crossing(condition.series, condition.threshold, condition.sustained_s):
             over_s = recovery_time_s(condition.series, condition.recovery_threshold, sample.at_s)
-            breaches.append(_Breach(condition, condition.began_at_s(sample), over_s))
+            breaches.append(_Breach(condition, condition.find_onset_s(sample), over_s))
     return sorted(breaches, key=lambda breach: breach.began_at_s)
 
 
@@ -112,6 +117,11 @@ def consecutive_failures(requests: Series) -> list[Sample]:
     return streaks
 
 
-def is_unanswered(sample: Event, _: LinkResult) -> bool:
+def describe_first_condition(result: LinkResult, _: RunTimes) -> str:
+    """Return the summary of the condition that began first. The signature fits `Link.describe`."""
+    return str(result.evidence.get("first_condition", result.reason))
+
+
+def is_unanswered(request: Event, _: LinkResult) -> bool:
     """Return whether a request was sent and got no answer. The signature fits `Link.shown_if`."""
-    return sample["value"] is None and sample.reason_code != ReasonCode.NOT_ASKED
+    return request["value"] is None and request.reason_code != ReasonCode.NOT_ASKED

@@ -1,7 +1,8 @@
-"""Computes the p99 of the reads from Consul, for the verdict, the SLOs and the charts.
+"""Computes the p99 of the reads from Consul. A sample is one read, with its duration in ms.
 
-A sample is one read, with its duration in ms, or without a value if the read failed. The reads come
-from two probes: one asks Consul's servers, and the other asks the agent of a random pod.
+One probe asks Consul's servers, and another the agent of a random pod. `p99_ms_between` is a figure
+for the verdict, `sliding_p99` is the curve that decides whether Consul was slow, and the `*_chart`
+functions prepare that curve for the reports.
 """
 
 import math
@@ -12,6 +13,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
     peak_value,
+    percentile,
     present_values,
     samples_between,
     series_percentile,
@@ -24,7 +26,7 @@ from lab.history.history import History, Sample
 WINDOW_READS_MIN = 10
 """A window needs this many reads for a p99."""
 SLOW_READS_MIN = 3
-"""This many reads must be slow, because on a busy host single reads take ten times as long."""
+"""A high p99 needs this many slow reads, as on a busy host single reads take ten times as long."""
 
 
 def p99_ms_between(reads: Series, begin_s: float, end_s: float) -> float | None:
@@ -38,8 +40,8 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
     For example, the result for [1, 2, 3, 900, 900] is 3.
     """
-    rank = min(math.ceil(0.99 * len(numbers)), len(numbers) - SLOW_READS_MIN + 1)
-    return sorted(numbers)[max(rank, 1) - 1]
+    slowest = sorted(numbers)[-SLOW_READS_MIN:]
+    return min(percentile(numbers, 0.99), *slowest)
 
 
 def sliding_p99(reads: Series) -> list[Sample]:
@@ -47,34 +49,38 @@ def sliding_p99(reads: Series) -> list[Sample]:
     p99s = []
     for window in sliding_windows(reads, READ_WINDOW_S):
         values_ms = present_values(window)
-        p99_ms = capped_p99(values_ms) if len(values_ms) >= WINDOW_READS_MIN else None
-        p99s.append(Sample(window[-1].at_s, p99_ms, "too few reads"))
+        if len(values_ms) >= WINDOW_READS_MIN:
+            p99s.append(Sample(window[-1].at_s, capped_p99(values_ms)))
+        else:
+            p99s.append(Sample(window[-1].at_s, None, reason="too few reads"))
     return p99s
 
 
-def judged_p99(reads: Series) -> list[Sample]:
+def p99_chart(reads: Series) -> list[Sample]:
     """Return the `sliding_p99` for a chart. Time-outs count, and other failures have no latency."""
     reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS)
 
     curve = []
     for read, p99 in zip(reads, sliding_p99(reads), strict=True):
-        # A failed read stands in for a missing p99, so that the chart's legend says "no answer".
+        # A failed read is kept for its `reason`, which explains the hole in the curve better.
         has_no_figure = read.value is None and p99.value is None
         curve.append(read if has_no_figure else p99)
     return curve
 
 
-def slowest_p99(history: History, times: RunTimes | None) -> list[Sample]:
-    """Return at each read the higher `judged_p99` of the agents and the servers."""
-    # Reads from before the load had settled are left out, as they are in the steady p99.
-    since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S) if times else 0.0
+def worst_p99_chart(history: History, times: RunTimes | None) -> list[Sample]:
+    """Return at each read the higher `p99_chart` of the agents and the servers."""
+    since_s = 0.0  # Until the steady phase has ended, there are no `times`, and all reads count.
+    if times:
+        # Leave out the warm-up, but keep one full window before the steady phase ends.
+        since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S)
 
-    at_agents = judged_p99(samples_between(agent_reads(history), since_s, math.inf))
-    at_servers = judged_p99(samples_between(reads_at_servers(history), since_s, math.inf))
-    return higher_p99(at_agents, at_servers)
+    at_agents = p99_chart(samples_between(agent_reads(history), since_s, math.inf))
+    at_servers = p99_chart(samples_between(reads_at_servers(history), since_s, math.inf))
+    return merge_by_max(at_agents, at_servers)
 
 
-def higher_p99(at_agents: Series, at_servers: Series) -> list[Sample]:
+def merge_by_max(at_agents: Series, at_servers: Series) -> list[Sample]:
     """Merge two series into the higher of their latest values. A value expires after a window."""
     timeline = [("agents", p99) for p99 in at_agents] + [("servers", p99) for p99 in at_servers]
 

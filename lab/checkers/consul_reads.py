@@ -14,7 +14,7 @@ from itertools import takewhile
 from operator import attrgetter
 
 from lab.checkers.series import Series, attempted_samples, peak_value, sliding_windows
-from lab.core.nodes import CAP_PERIOD_S
+from lab.core.nodes import CAP_PERIOD_S as DEFAULT_CAP_PERIOD_S
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
@@ -22,7 +22,7 @@ from lab.history.planned_losses import PlannedLoss, find_node_stops
 
 READ_TIMEOUT_MS = TIMED_OUT_MS["agent_read_ms"]
 READ_WINDOW_S = 20
-"""A sliding window of this length has about 30 reads, and is much shorter than the flood."""
+"""A sliding window of this length has about 30 reads, and is much shorter than a failure."""
 SLOW_READ_MS_MIN = 250
 """Users do not notice a shorter read, and a throttled node stalls for up to 100 ms."""
 REFUSED_READS_MIN = 3
@@ -47,8 +47,8 @@ def port_closed_at_s(history: History) -> float | None:
 def agent_reads(history: History) -> list[Sample]:
     """Return the reads through agents, without the bad ones that the state of a pod explains.
 
-    The probe does not know which pod a read went to. So if a tenth of the pods is ending or
-    starting, a tenth of the reads in each window may be bad, and these reads are left out.
+    A read that found no agent is always left out. Another bad read stays if the servers had trouble
+    too. Otherwise it is left out if it may have gone to a stopped node or to a changing pod.
     """
     slow_ms = slow_read_ms_min(history)
     bad_at_servers = [read for read in reads_at_servers(history) if _is_bad(read, slow_ms)]
@@ -60,22 +60,26 @@ def agent_reads(history: History) -> list[Sample]:
 
     kept = []
     for read, window in zip(reads, sliding_windows(reads, READ_WINDOW_S), strict=True):
-        # If the servers had trouble at the same time, Consul is the cause whatever the pods did.
-        if not _is_bad(read, slow_ms) or _has_sample_near(bad_at_servers, read):
-            kept.append(read)
-            continue
-
-        shares = _within(changing_shares, read.at_s - READ_WINDOW_S, read.at_s)
-        explained_count = math.ceil((peak_value(shares) or 0.0) * len(window))
-        bad_count = sum(_is_bad(recent, slow_ms) for recent in window)
-        if bad_count > explained_count and not _may_have_gone_to_stopped_node(read, stops):
+        is_bad_only_at_agent = _is_bad(read, slow_ms) and not _has_sample_near(bad_at_servers, read)
+        is_explained = is_bad_only_at_agent and (
+            _may_have_gone_to_stopped_node(read, stops)
+            or _are_explained_by_pods(window, changing_shares, slow_ms)
+        )
+        if not is_explained:
             kept.append(read)
     return kept
 
 
+def _are_explained_by_pods(window: Series, changing_shares: Series, slow_ms: float) -> bool:
+    """Reads go to random pods, so if a tenth of them changes, a tenth of the reads may be bad."""
+    end_s = window[-1].at_s
+    share = peak_value(_within(changing_shares, end_s - READ_WINDOW_S, end_s)) or 0.0
+    return sum(_is_bad(read, slow_ms) for read in window) <= math.ceil(share * len(window))
+
+
 def slow_read_ms_min(history: History) -> float:
-    """Return `SLOW_READ_MS_MIN`, scaled to the period over which this run throttles a node."""
-    return SLOW_READ_MS_MIN * history.experiment.shape.cap_period_s / CAP_PERIOD_S
+    """Return `SLOW_READ_MS_MIN`, scaled to the CFS period of the nodes' CPU limits in this run."""
+    return SLOW_READ_MS_MIN * history.experiment.shape.cap_period_s / DEFAULT_CAP_PERIOD_S
 
 
 def found_no_agent(read: Sample | Event) -> bool:
@@ -88,7 +92,7 @@ def _is_bad(read: Sample, slow_ms: float) -> bool:
 
 
 def _has_sample_near(series: Series, read: Sample) -> bool:
-    timeout_s = READ_TIMEOUT_MS / 1000
+    timeout_s = READ_TIMEOUT_MS / 1000  # A bad read can be recorded up to this much later.
     return bool(_within(series, read.at_s - timeout_s, read.at_s + timeout_s))
 
 
@@ -96,13 +100,12 @@ def _may_have_gone_to_stopped_node(read: Sample, stops: Sequence[PlannedLoss]) -
     """Return whether a read failed while its Service still routed to a stopped node's pods."""
     if read.value is not None:
         return False
-    sent_s = read.started_s or read.at_s
+    sent_s = read.started_s or read.at_s  # Only a read that took long has its own start.
     faults = [stop.fault for stop in stops]
     return any(fault.injected_s <= read.at_s and sent_s <= fault.healed_s for fault in faults)
 
 
 def _changing_pod_shares(history: History) -> list[Sample]:
-    """Return the share of the pods that are ending or starting, at the samples that have any."""
     pending = {pods.at_s: pods.value or 0.0 for pods in history.samples("pods_pending")}
     terminating = {pods.at_s: pods.value or 0.0 for pods in history.samples("pods_terminating")}
 

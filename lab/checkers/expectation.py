@@ -1,9 +1,9 @@
 """Compares the results of a run with what its experiment expects, and words the verdict's reasons.
 
-An experiment expects an *answer*: that the platform holds, or that it deviates. It can also expect
-that certain *links* (steps of the cascade) fire, that its *neighbour* (a second cluster) is in a
-certain state, and that the backlog of logs does not keep growing. Its *limits* (SLOs) must always
-be kept. A link is *in doubt* if something other than the experiment could explain its result.
+An experiment expects that the platform holds, or that it deviates. It can also expect that certain
+*links* (steps of the cascade) fire, that its *neighbour* (a second cluster) is in a certain state,
+and that the backlog of logs does not keep growing. Its *limits* (SLOs) must always be kept. A link
+is *doubted* if something other than the experiment could explain its result.
 """
 
 from collections.abc import Sequence
@@ -20,7 +20,7 @@ from lab.experiments.links import METASTABLE_LINK
 
 
 def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
-    """Name what fails the run whatever its answer is: broken limits and a growing backlog."""
+    """Name what fails the run whatever the links did: broken limits and a growing backlog."""
     broken = [limit for limit in run.limits if limit.status == "broken"]
     reasons = [f"the limit {limit.name} was broken: {limit.reason}" for limit in broken]
 
@@ -34,23 +34,23 @@ def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
 
 
 def contradicts_expectation(
-    links: Sequence[LinkResult], neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
+    run: MeasuredRun, neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
 ) -> bool:
-    """Return whether the links, their order or the neighbour are not as expected, beyond doubt."""
-    results = [result for result in links if result.link in expected.links]
-    fired = {result.link for result in results if result.status == "fired"}
-    in_doubt = {result.link for result in results if _is_in_doubt(result)}
-    missed = set(expected.links) - fired - in_doubt
-    if missed or out_of_order_reasons(results):
+    """Return whether anything is clearly not as expected. Only expected links must be in order."""
+    expected_results = [result for result in run.links if result.link in expected.links]
+    fired = {result.link for result in expected_results if result.status == "fired"}
+    excused = {result.link for result in expected_results if _is_doubted_or_crashed(result)}
+    missed = set(expected.links) - fired - excused
+    if missed or out_of_order_reasons(expected_results) or failure_reasons(run, expected):
         return True
     return not _is_neighbour_as_expected(neighbour, expected)
 
 
-def chain_reasons(
+def link_reasons(
     links: Sequence[LinkResult], neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
 ) -> list[str]:
     """Say which links fired or are unknown, how the neighbour fared, and what was out of order."""
-    reasons = _link_reasons(links, expected) + _doubted_link_reasons(links)
+    reasons = _undoubted_link_reasons(links, expected) + _doubted_link_reasons(links)
     if not reasons:
         reasons.append("no link fired")
 
@@ -59,17 +59,17 @@ def chain_reasons(
     return reasons + out_of_order_reasons(links)
 
 
-def _link_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
+def _undoubted_link_reasons(links: Sequence[LinkResult], expected: ExpectedVerdict) -> list[str]:
     reasons = []
     for result in links:
-        if _is_in_doubt(result):
-            continue
+        if _is_doubted_or_crashed(result):
+            continue  # The judge lists a crash among the doubts.
 
-        # A run that its limits decide may end before it is known whether a failure lasts.
-        may_be_unknown = expected.limits_only and result.link == METASTABLE_LINK
         if result.status == "fired":
             reasons.append(f"link {result.link} ({result.title}) fired: {result.reason}")
-        elif result.status == "unknown" and not may_be_unknown:
+        elif result.link == METASTABLE_LINK and expected.limits_only:
+            continue  # If only limits count, a run need not wait to see whether a failure lasts.
+        elif result.status == "unknown":
             reasons.append(f"link {result.link} ({result.title}) is unknown: {result.reason}")
     return reasons
 
@@ -106,5 +106,5 @@ def _is_neighbour_as_expected(
     return neighbour is not None and neighbour.condition == expected.neighbour
 
 
-def _is_in_doubt(result: LinkResult) -> bool:
+def _is_doubted_or_crashed(result: LinkResult) -> bool:
     return result.is_doubted or CRASHED in result.evidence

@@ -3,6 +3,7 @@
 A *failover* is the period from a fault until the platform has reacted: a killed pod is replaced, a
 stopped node is marked NotReady, or Consul has a new leader. For example, a pod that is killed at
 60 s and replaced at 64 s has the failover (60, 64). If it is never replaced, that is (60, NEVER).
+`_FAILOVERS_BY_SERIES` at the end lists the five kinds.
 """
 
 import math
@@ -48,20 +49,20 @@ def _pod_replacements(history: History) -> list[Period]:
 
 
 def replacement_spans_s(history: History, fault: InjectedFault) -> list[Period]:
-    """Return for each pod that the fault killed the time until its replacement became Ready."""
+    """Return for each pod that the fault killed the period until its replacement became Ready."""
     # Kubernetes does not record which pod replaces which, so they are paired in order.
     changes = [change for change in find_pod_changes(history) if change.cause == "kill"]
     killed = [change.event["pod"] for change in changes if change.is_end]
     created = [change.event["pod"] for change in changes if not change.is_end]
     replacements = dict(zip(killed, created, strict=False))
 
-    spans_s = []
+    periods_s = []
     for pod, killed_s in fault.pods.items():
         running = None
         if pod in replacements:
             running = history.first_event("pod", pod=replacements[pod], change="running")
-        spans_s.append((killed_s, running.at_s if running else NEVER))
-    return spans_s
+        periods_s.append((killed_s, running.at_s if running else NEVER))
+    return periods_s
 
 
 # Stopped nodes
@@ -90,7 +91,7 @@ def _pod_moves(history: History) -> list[Period]:
 def moved_at_s(history: History, stop: PlannedLoss) -> list[float]:
     """Return the times at which the stopped nodes' pods were replaced on other nodes, and Ready."""
     ready_at_s = []
-    for loss in find_node_losses(history):
+    for loss in find_node_losses(history):  # Only the losses that this stop caused count.
         if loss.node in stop.nodes and stop.fault.injected_s <= loss.at_s <= stop.not_ready_s:
             moved = [pod for pod in loss.replacements if pod.node not in stop.nodes]
             ready_at_s += [pod.ready_at_s for pod in moved]
@@ -129,9 +130,9 @@ def first_answer_s(history: History, since_s: float) -> float:
 
 
 _FAILOVERS_BY_SERIES: dict[str, Callable[[History], list[Period]]] = {
-    "pod_replacement_s": _pod_replacements,
-    "pod_move_s": _pod_moves,
-    "node_detection_s": _node_detections,
-    "node_return_s": _node_returns,
-    "consul_leaderless_s": _leader_elections,
+    "pod_replacement_s": _pod_replacements,  # From a pod's kill until its replacement is Ready.
+    "pod_move_s": _pod_moves,  # From a node's stop until its pod is Ready on another node.
+    "node_detection_s": _node_detections,  # From a node's stop until it is NotReady.
+    "node_return_s": _node_returns,  # From the heal of that stop until the node is Ready.
+    "consul_leaderless_s": _leader_elections,  # From the leader's kill until one answers again.
 }

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pydantic import ValidationError
 
 from lab.checkers.run_times import RunTimes
-from lab.faults.fault import Fault
+from lab.faults.fault import Fault as FaultPlan
 from lab.faults.table import FAULTS
 from lab.history.experiment import StoredFault
 from lab.history.faults import InjectedFault
@@ -21,11 +21,11 @@ START_DELAY_S_MAX = 5.0
 """A fault may begin this late. Chosen: an injection takes under a second, also on starved nodes."""
 PLANNED_SHARE_MIN = 0.8
 """A fault needs this share of its length and hits. Chosen: the injection takes some of the time."""
-INJECTION_S = 0.5
+LENGTH_TOLERANCE_S = 0.5
 """Even a short fault may lack this much. Chosen: an injection takes a few tenths of a second."""
-HELD_SHARE_MIN = 0.9
-"""A network fault must delay or drop this share of its packets. Chosen: the queue misses packets
-only while it is full."""
+CAUGHT_SHARE_MIN = 0.9
+"""A network fault must delay or drop this share of its packets. Chosen: it misses packets only
+while its queue of delayed packets is full."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +50,9 @@ def find_shortfalls(history: History, times: RunTimes) -> list[Shortfall]:
     return shortfalls
 
 
-def _compare_with_plan(fault: InjectedFault, plan: Fault, times: RunTimes) -> Iterator[Shortfall]:
+def _compare_with_plan(
+    fault: InjectedFault, plan: FaultPlan, times: RunTimes
+) -> Iterator[Shortfall]:
     subject = f"fault {plan.exclusive_name}"
     due_s = times.steady_end_s + plan.inject_at_s
 
@@ -63,8 +65,8 @@ def _compare_with_plan(fault: InjectedFault, plan: Fault, times: RunTimes) -> It
 
     planned_s = plan.heal_at_s - plan.inject_at_s
     lasted_s = fault.healed_s - fault.injected_s
-    is_cut_short = lasted_s < PLANNED_SHARE_MIN * planned_s and planned_s - lasted_s > INJECTION_S
-    if is_cut_short and not plan.acts_once:
+    is_cut_short = lasted_s < PLANNED_SHARE_MIN * planned_s
+    if is_cut_short and planned_s - lasted_s > LENGTH_TOLERANCE_S and not plan.acts_once:
         yield Shortfall(f"{subject} lasted {lasted_s:.1f} s instead of {planned_s:g} s", due_s)
 
     planned_hits = len(plan.hit_times_s)
@@ -73,21 +75,20 @@ def _compare_with_plan(fault: InjectedFault, plan: Fault, times: RunTimes) -> It
 
 
 def _describe_missed_packets(fault: InjectedFault) -> str | None:
-    """Return a sentence if a network fault let too many packets pass without delay or loss."""
     # The fault counts the packets that it delayed ("held"), dropped, or passed on at once.
     missed = fault.measured.get("not_held", 0)
     caught = fault.measured.get("held", 0) + fault.measured.get("dropped", 0)
     total = caught + missed
-    if caught >= HELD_SHARE_MIN * total:
+    if caught >= CAUGHT_SHARE_MIN * total:
         return None
 
     path = fault.measured.get("path", "its path")
     return f"fault {fault.name} on {path} missed {missed:,} of {total:,} packets"
 
 
-def _find_plan(history: History, fault: InjectedFault) -> Fault | None:
+def _find_plan(history: History, fault: InjectedFault) -> FaultPlan | None:
     """Return the experiment's entry for an injected fault. The fault's number is its index."""
-    if fault.number is None:
+    if fault.number is None:  # Older and simulated histories do not number their faults.
         return _find_plan_by_order(history, fault)
 
     entries = history.experiment.faults
@@ -96,7 +97,7 @@ def _find_plan(history: History, fault: InjectedFault) -> Fault | None:
     return None
 
 
-def _find_plan_by_order(history: History, fault: InjectedFault) -> Fault | None:
+def _find_plan_by_order(history: History, fault: InjectedFault) -> FaultPlan | None:
     """Pair the first injection of a name with the earliest plan of that name, and so on."""
     entries = [entry for entry in history.experiment.faults if entry.fault == fault.name]
     plans = [plan for plan in map(_parse_plan, entries) if plan]
@@ -107,7 +108,7 @@ def _find_plan_by_order(history: History, fault: InjectedFault) -> Fault | None:
     return plans[position] if position < len(plans) else None
 
 
-def _parse_plan(entry: StoredFault) -> Fault | None:
+def _parse_plan(entry: StoredFault) -> FaultPlan | None:
     """Return the plan, or None if it has no times or is from an incompatible version of the lab."""
     model = FAULTS.get(entry.fault)
     settings = entry.model_dump()

@@ -45,12 +45,12 @@ class IncidentClock:
 
     @classmethod
     def from_history(cls, history: History) -> Self:
-        """Count from Kafka's last return, or else from the first fault."""
+        """Prefer Kafka's last return, then the first fault, then the change of a phase."""
         times = RunTimes.from_history(history)
         if times is None:  # The steady phase never ended.
             return cls(history.origin_s, STEADY_START)
 
-        returned_s = broker_release_s(history, times)
+        returned_s = broker_release_s(history, times)  # Kafka returns when its fault is healed.
         if returned_s is not None and returned_s <= times.end_s:
             returned_once = len(broker_heal_events(history)) == 1
             return cls(returned_s, KAFKA_RETURN if returned_once else LAST_KAFKA_RETURN)
@@ -61,9 +61,9 @@ class IncidentClock:
 
         # A run without a fault is the control for one with an outage. Its flood phase begins at
         # the time at which Kafka returns in that other run.
-        flood_s = history.phase_span_s("flood")
-        if flood_s and length_s(flood_s) >= FLOOD_PHASE_S_MIN:
-            begin_s, _ = flood_s
+        flood_period = history.phase_span_s("flood")
+        if flood_period and length_s(flood_period) >= FLOOD_PHASE_S_MIN:
+            begin_s, _ = flood_period
             return cls(begin_s, FLOOD_START)
         return cls(times.steady_end_s, STEADY_END)
 
@@ -73,10 +73,8 @@ class IncidentClock:
 
     @property
     def axis_label(self) -> str:
-        """Return the label of a time axis."""
         return f"seconds from {self.event}"
 
     @property
     def note(self) -> str:
-        """Return the sentence that stands next to a list of times."""
         return f"Times count from {self.event}."

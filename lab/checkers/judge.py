@@ -1,54 +1,62 @@
 """Judges the history of a run, and returns its verdict.
 
-Judging has four steps:
-
-1. Measure: check each *link* (a step of the cascade, which fires or stays quiet), each *limit* (an
-   SLO, which is broken or kept), and the recovery.
-2. Doubt: ask whether something other than the experiment, such as a busy machine, could explain a
-   result. Such a result becomes unknown.
-3. Describe: add the figures and the warnings, which do not change the answer.
-4. Compare the *answer* with what the experiment expects. The platform *held* its steady state, it
-   *deviated* from it, or that is unknown.
-
-A check that crashes costs only its own result, and counts as a doubt. Throughout this module,
-`times` is None if the run's steady phase never ended.
+A *link* is a step of the cascade, which fires or stays quiet. A *limit* is an SLO, which is broken
+or kept. They give the *answer*: the platform *held* its steady state, it *deviated* from it, or
+that is unknown. A *doubt* is something other than the experiment, such as a busy machine, that
+could explain a result. A check that crashes costs only its own result, and counts as a doubt.
 """
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from lab.checkers.actions import missed_action_reasons
 from lab.checkers.blast_radius import measure_blast_radius
 from lab.checkers.claims import compute_claims
 from lab.checkers.crashes import CRASHED, Crashes, describe_crash
-from lab.checkers.doubts.apply import RaisedDoubts, doubt_limits, doubt_links, raise_doubts
+from lab.checkers.doubts.apply import (
+    RaisedDoubts,
+    check_doubts,
+    mark_doubted_limits,
+    mark_doubted_links,
+)
 from lab.checkers.doubts.completion import read_end_status
-from lab.checkers.doubts.run import Answer, Check, MeasuredRun
+from lab.checkers.doubts.run import Answer, MeasuredRun
 from lab.checkers.doubts.table import CRASHED_CHECK
-from lab.checkers.expectation import chain_reasons, contradicts_expectation, failure_reasons
+from lab.checkers.expectation import contradicts_expectation, failure_reasons, link_reasons
+from lab.checkers.lab_cost import measure_lab_cost
 from lab.checkers.limits import LimitResult, check_limits
 from lab.checkers.links import metastable
 from lab.checkers.links.table import LINKS
-from lab.checkers.machine import measure_lab_cost
 from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.neighbour import judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
-from lab.checkers.quota import measure_quota
+from lab.checkers.quota import QuotaResult, measure_quota
 from lab.checkers.recovery import Recovery, events_until_early_end, judge_recovery, measure_recovery
-from lab.checkers.requests import summarize_requests
+from lab.checkers.requests import RequestSummary, summarize_requests
 from lab.checkers.result import Link, LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s
-from lab.checkers.shippers import read_log_accounting, shipper_results
+from lab.checkers.shippers import ShipperResult, read_log_accounting, shipper_results
 from lab.checkers.sight import without_unseen_claims
-from lab.checkers.time_lapse import measure_backlog
+from lab.checkers.time_lapse import Backlog, measure_backlog
 from lab.checkers.verdict import DoubtResult, Evidence, ExpectedVerdict, Metastable, Verdict
 from lab.checkers.warnings import WARNINGS
 from lab.core.requests import LoadRequest
 from lab.experiments.links import METASTABLE_LINK
 from lab.history.experiment import StoredExperiment
 from lab.history.history import History
+
+
+class _Figures(NamedTuple):
+    """Holds the parts of a verdict that only describe the run."""
+
+    metastable: Metastable
+    backlog: Backlog | None
+    shippers: list[ShipperResult]
+    quota: QuotaResult | None
+    requests: RequestSummary | None
 
 
 def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
@@ -58,63 +66,64 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
         Refused: the history has no opening event.
     """
     expected = ExpectedVerdict.model_validate(history.experiment.expected.model_dump())
-    times = RunTimes.from_history(history)
     crashes = Crashes()
 
-    measured, recovery = _measure_run(history, times, requests, crashes)
-    raised = raise_doubts(measured, crashes, has_steady_phase=times is not None)
-    run = _after_doubts(measured, raised)
+    # Measure the results, and make those unknown that a doubt could explain.
+    before_doubts, recovery = _measure_run(history, requests, crashes)
+    raised = check_doubts(before_doubts, crashes)
+    run = _after_doubts(before_doubts, raised)
 
-    evidence = _collect_evidence(history, times, measured.links, crashes)
-    figures = _collect_figures(run, times, crashes)
-    warnings = _collect_sentences(WARNINGS, run, crashes)
-    missed_links = _collect_sentences([explain_missed_links], run, crashes)
+    # Describe the run. The evidence has the order of the links, whose times a doubt would remove.
+    evidence = _collect_evidence(before_doubts, crashes)
+    figures = _collect_figures(run, crashes)
+    warnings = [warning for check in WARNINGS for warning in crashes.collect(check, run)]
+    missed_link_reasons = crashes.collect(explain_missed_links, run)
 
-    # All checks have run, so all crashes are known.
-    crash_doubts = _crash_doubts(measured.links, crashes)
+    # All checks have run, so all crashes are known, and the answer is final.
+    crash_doubts = _crash_doubts(before_doubts.links, crashes)
     doubts = crash_doubts + raised.results
-    answer = "unknown" if crash_doubts and run.answer == "held" else run.answer
+    answer = _without_held(run.answer) if crash_doubts else run.answer
 
-    failures = failure_reasons(run, expected)
-    reasons = _doubt_reasons(run.limits, doubts) + failures + missed_action_reasons(run.actions)
-    if times:
-        reasons += chain_reasons(run.links, evidence.neighbour, expected) + missed_links
+    reasons = _doubt_reasons(run.limits, doubts)
+    reasons += failure_reasons(run, expected) + missed_action_reasons(run.actions)
+    if run.has_steady_phase:
+        reasons += link_reasons(run.links, evidence.neighbour, expected) + missed_link_reasons
 
-    # A run that looks as expected only counts as such if no doubt was raised.
-    is_contradicted = failures or contradicts_expectation(run.links, evidence.neighbour, expected)
+    is_contradicted = contradicts_expectation(run, evidence.neighbour, expected)
     looks_as_expected = answer == expected.verdict and not is_contradicted
-    return Verdict.model_validate(
-        {
-            "experiment": history.experiment.name,
-            "status": read_end_status(history).status,
-            "verdict": answer,
-            "expected": expected,
-            "as_expected": looks_as_expected and not doubts,
-            "expectation_unknown": looks_as_expected and bool(doubts),
-            "reasons": reasons,
-            "doubts": doubts,
-            "warnings": warnings,
-            "links": run.links,
-            "limits": run.limits,
-            "recovery": recovery,
-            "logs": read_log_accounting(history),
-            "fidelity": history.header.get("fidelity"),
-            "lab": measure_lab_cost(history),
-            "evidence": evidence,
-            **figures,
-        }
+    return Verdict(
+        experiment=history.experiment.name,
+        status=read_end_status(history).status,
+        verdict=answer,
+        expected=expected,
+        as_expected=looks_as_expected and not doubts,
+        expectation_unknown=looks_as_expected and bool(doubts),
+        reasons=reasons,
+        doubts=doubts,
+        warnings=warnings,
+        links=list(run.links),
+        limits=list(run.limits),
+        metastable=figures.metastable,
+        recovery=recovery,
+        backlog=figures.backlog,
+        quota=figures.quota,
+        logs=read_log_accounting(history),
+        shippers=figures.shippers,
+        requests=figures.requests,
+        fidelity=history.header.get("fidelity"),
+        lab=measure_lab_cost(history),
+        evidence=evidence,
     )
 
 
 def _measure_run(
-    history: History,
-    times: RunTimes | None,
-    requests: Sequence[LoadRequest] | None,
-    crashes: Crashes,
+    history: History, requests: Sequence[LoadRequest] | None, crashes: Crashes
 ) -> tuple[MeasuredRun, Recovery | None]:
-    """Judge the links, the recovery and the limits, before any doubt."""
-    judged_history = events_until_early_end(history)
-    links = check_all_links(judged_history, RunTimes.from_history(judged_history))
+    times = RunTimes.from_history(history)  # It is None if the steady phase never ended.
+
+    # If the runner ended the run because the links had recovered, the verdict must agree with it.
+    seen_by_runner = events_until_early_end(history)
+    links = check_all_links(seen_by_runner, RunTimes.from_history(seen_by_runner))
 
     logs = read_log_accounting(history)
     lost_lines = logs.lost if logs else None
@@ -124,6 +133,7 @@ def _measure_run(
     run = MeasuredRun(
         history=history,
         times=times or RunTimes.without_steady_phase(history),
+        has_steady_phase=times is not None,
         requests=requests,
         links=links,
         hypothesis=hypothesis_links(links, history.experiment),
@@ -167,6 +177,7 @@ def _has_probe(link: Link, history: History) -> bool:
 
 
 def _unless_crashed(link: Link, check: Callable[[], LinkResult]) -> LinkResult:
+    """Put a crash into the link's result, because the runner checks links without a `Crashes`."""
     try:
         return check()
     except Exception as error:  # noqa: BLE001  # The verdict is unknown, and names the cause.
@@ -175,10 +186,7 @@ def _unless_crashed(link: Link, check: Callable[[], LinkResult]) -> LinkResult:
 
 
 def hypothesis_links(links: Sequence[LinkResult], experiment: StoredExperiment) -> list[LinkResult]:
-    """Return the links that decide the verdict: those that the experiment names, or else all.
-
-    No link counts if the limits alone decide.
-    """
+    """Return the links that decide the verdict: none, those that the experiment names, or all."""
     if experiment.expected.limits_only:
         return []
     if not experiment.hypothesis_links:
@@ -203,39 +211,33 @@ def _worst_answer(
     return "held"
 
 
-def _after_doubts(measured: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
-    """Return the run with its doubted results made unknown, and the answer that follows."""
-    experiment = measured.history.experiment
-    links = doubt_links(measured.links, doubts.results)
-    limits = doubt_limits(measured.limits, doubts.results)
+def _without_held(answer: Answer) -> Answer:
+    return "unknown" if answer == "held" else answer
 
+
+def _after_doubts(run: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
+    experiment = run.history.experiment
+    links = mark_doubted_links(run.links, doubts.results)
+    limits = mark_doubted_limits(run.limits, doubts.results)
     answer = _worst_answer(links, limits, experiment)
-    if doubts.rules_out_held and answer == "held":
-        answer = "unknown"
-
     return replace(
-        measured,
+        run,
         links=links,
         hypothesis=hypothesis_links(links, experiment),
         limits=limits,
-        answer=answer,
+        answer=_without_held(answer) if doubts.rules_out_held else answer,
         doubts={doubt.name for doubt in doubts.results},
     )
 
 
-def _collect_sentences(checks: Sequence[Check], run: MeasuredRun, crashes: Crashes) -> list[str]:
-    return [sentence for check in checks for sentence in crashes.collect(check, run)]
-
-
 def _crash_doubts(links: Sequence[LinkResult], crashes: Crashes) -> list[DoubtResult]:
     crashed_links = [result for result in links if CRASHED in result.evidence]
-    link_reasons = [f"link {result.link} is unknown: {result.reason}" for result in crashed_links]
-    reasons = crashes.reasons + link_reasons
+    reasons = list(crashes.reasons)
+    reasons += [f"link {result.link} is unknown: {result.reason}" for result in crashed_links]
     return [DoubtResult(name=CRASHED_CHECK, reason=reason) for reason in reasons]
 
 
 def _doubt_reasons(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -> list[str]:
-    """Return the reason of each doubt, and then name the limits that the doubts made unknown."""
     doubted_names = {name for doubt in doubts for name in doubt.limits}
     doubted_limits = [limit for limit in limits if limit.name in doubted_names]
 
@@ -244,67 +246,62 @@ def _doubt_reasons(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult])
     return reasons
 
 
-def _collect_evidence(
-    history: History, times: RunTimes | None, links: Sequence[LinkResult], crashes: Crashes
-) -> Evidence:
-    strict_order = fired_in_number_order(links)
-    out_of_order = out_of_order_reasons(links)
-    if times is None:
+def _collect_evidence(run: MeasuredRun, crashes: Crashes) -> Evidence:
+    strict_order = fired_in_number_order(run.links)
+    out_of_order = out_of_order_reasons(run.links)
+    if not run.has_steady_phase:
         return Evidence(claims=None, strict_order=strict_order, out_of_order=out_of_order)
 
-    claims = None
-    if history.experiment.workload.consul_and_vault:
-        claims = crashes.attempt(compute_claims, history, times)
-
+    has_consul = run.history.experiment.workload.consul_and_vault
     return Evidence(
-        claims=claims,
+        claims=crashes.attempt(compute_claims, run.history, run.times) if has_consul else None,
         strict_order=strict_order,
         out_of_order=out_of_order,
-        pool=crashes.attempt(measure_pool_recovery, history, times),
-        neighbour=crashes.attempt(judge_neighbour, history, times),
-        blast_radius=crashes.attempt(measure_blast_radius, history, times),
+        pool=crashes.attempt(measure_pool_recovery, run.history, run.times),
+        neighbour=crashes.attempt(judge_neighbour, run.history, run.times),
+        blast_radius=crashes.attempt(measure_blast_radius, run.history, run.times),
     )
 
 
-def _collect_figures(
-    run: MeasuredRun, times: RunTimes | None, crashes: Crashes
-) -> dict[str, object]:
-    """Return the fields of the verdict that only describe the run."""
+def _collect_figures(run: MeasuredRun, crashes: Crashes) -> _Figures:
     history = run.history
-    lasting_failure = crashes.attempt(_metastable_verdict, history, run.links)
-    figures: dict[str, object] = {
-        "metastable": lasting_failure or Metastable(verdict=None, reason="its check crashed"),
-        "backlog": crashes.attempt(measure_backlog, history),
-        "shippers": crashes.collect(shipper_results, history, times),
-        "requests": None,
-    }
+    times = run.times if run.has_steady_phase else None
 
+    lasting_failure = crashes.attempt(_metastable_verdict, history, run.links)
+    if lasting_failure is None:
+        lasting_failure = Metastable(verdict=None, reason="its check crashed")
+    backlog = crashes.attempt(measure_backlog, history)
+    shippers = crashes.collect(shipper_results, history, times)
+
+    quota = None
     if times:
         measured_links = [result.as_measured() for result in run.links]
-        figures["quota"] = crashes.attempt(measure_quota, history, times, measured_links)
+        quota = crashes.attempt(measure_quota, history, times, measured_links)
+
+    requests = None
     if run.requests is not None:
-        figures["requests"] = crashes.attempt(summarize_requests, run.requests, history, times)
-    return figures
+        requests = crashes.attempt(summarize_requests, run.requests, history, times)
+    return _Figures(lasting_failure, backlog, shippers, quota, requests)
 
 
 def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
     """Say whether the failure outlasted its cause, mostly by following the metastable link."""
-    link = find_result(links, METASTABLE_LINK)
-    measured_links = [result.as_measured() for result in links]
-    fired = metastable.fired_platform_links(measured_links)
+    result = find_result(links, METASTABLE_LINK)
+    is_known = result.status in ("fired", "quiet")
+    reason = result.reason
 
     # To rule out a lasting failure, the whole platform must have recovered, not just the links.
-    status = link.status
-    reason = link.reason
-    if status == "quiet" and fired:
+    measured_links = [link.as_measured() for link in links]
+    fired = metastable.fired_platform_links(measured_links)
+    if result.status == "quiet" and fired:
         recovery = measure_recovery(history, measured_links)
         if recovery and recovery.status != "recovered":
-            status = "unknown"
+            is_known = False
             reason += f", but {recovery.reason}"
 
     return Metastable(
-        verdict={"fired": True, "quiet": False}.get(status),  # Null stands for unknown.
+        verdict=(result.status == "fired") if is_known else None,
         reason=reason,
-        judged_at_s=link.evidence.get("judged_at_s"),
-        recovered_at_s=latest_time_s([result.recovered_at_s for result in fired]),
+        judged_at_s=result.evidence.get("judged_at_s"),
+        recovered_at_s=latest_time_s([link.recovered_at_s for link in fired]),
     )

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from operator import attrgetter
 
-from lab.checkers.consul_latency import SLOW_READS_MIN, capped_p99, higher_p99
+from lab.checkers.consul_latency import SLOW_READS_MIN, capped_p99, merge_by_max
 from lab.checkers.consul_reads import READ_WINDOW_S, agent_reads, reads_at_servers
 from lab.checkers.failover import failover_samples
 from lab.checkers.links import deploys_failed, nodes_not_ready, vault_down
@@ -26,6 +26,7 @@ from lab.checkers.series import (
     present_values,
     samples_between,
     sliding_windows,
+    timed_values,
     with_failures_as_timeouts,
 )
 from lab.core.series import TIMED_OUT_MS
@@ -33,13 +34,13 @@ from lab.core.series_types import SeriesDefinition
 from lab.history.history import History, Sample
 
 
-def limited_samples(
+def samples_for_limit(
     series: SeriesDefinition, history: History, times: RunTimes, period_s: Period
 ) -> list[Sample]:
     """Return the samples of a period. A counter starts at 0, so 40, 42, 45 becomes 0, 2, 5."""
     samples = _read_or_compute(series, history, times, period_s)
 
-    # As in the rest of the verdict, the last moment of the run counts, except for requests.
+    # As in the summary of a run, its last moment counts for samples, but not for users' requests.
     begin_s, end_s = period_s
     if end_s == times.end_s and series.origin != "requests":
         end_s += INCLUSIVE_END_S
@@ -59,10 +60,10 @@ def _read_or_compute(
         case "consul_p99_ms":
             at_agents = _sliding_p99_ms(agent_reads(history), period_s)
             at_servers = _sliding_p99_ms(reads_at_servers(history), period_s)
-            samples = higher_p99(at_agents, at_servers)
-        case "pod_log_backlog_bytes":
+            samples = merge_by_max(at_agents, at_servers)
+        case "pod_log_backlog_bytes":  # A limit would read the stored name's "_max" as a statistic.
             samples = attempted_samples(history, "log_backlog_bytes_max")
-        case "lease_gap_s":
+        case "lease_gap_s":  # A node that a fault has stopped does not count.
             samples = samples_of_running_nodes(history, "lease_gap_s")
         case "nodes_lost":
             begin_s, _ = period_s
@@ -71,7 +72,7 @@ def _read_or_compute(
         case "deploys_failed":
             deploys = deploys_failed.started_deploys(history)
             samples = [Sample(deploy.at_s, 1 if deploy.value is None else 0) for deploy in deploys]
-        case "requests_failed":
+        case "requests_failed":  # Each sample of the ratio is one request, with 1 for a failure.
             samples = history.samples("requests_failed_ratio")
         case "vault_outage_s":
             samples = _vault_outages_s(history, times, period_s)
@@ -83,14 +84,13 @@ def _read_or_compute(
 def _samples_by_definition(
     series: SeriesDefinition, history: History, times: RunTimes
 ) -> Sequence[Sample]:
-    """Return the samples of a series that needs no computation of its own."""
     if series.origin == "failover":
         return failover_samples(series.name, history, times.end_s)
     if series.is_counter:
         return _increases(history.samples(series.name))
-    if series.targets != "each":
+    if series.targets in ("sum", "max"):
         return combined_samples(history, series.name)
-    if series.timeout_ms:
+    if series.timeout_ms:  # Each sample is a request.
         return latencies_ms(history, series.name)
     return attempted_samples(history, series.name)
 
@@ -100,28 +100,24 @@ def _sliding_p99_ms(all_reads: Sequence[Sample], period_s: Period) -> list[Sampl
     reads = samples_between(all_reads, *period_s)
     reads = with_failures_as_timeouts(reads, TIMED_OUT_MS["consul_p99_ms"])
 
-    # Skip the first windows, in which a single slow read would be the p99, but keep at least one.
+    # There is one window for each read. In the first few, a single slow read would be the p99.
     windows = list(sliding_windows(reads, READ_WINDOW_S))
-    windows = windows[SLOW_READS_MIN - 1 :] or windows[-1:]
+    skipped = min(SLOW_READS_MIN, len(windows)) - 1  # At least one window remains.
+    windows = windows[skipped:]
     return [Sample(window[-1].at_s, capped_p99(present_values(window))) for window in windows]
 
 
 def _vault_outages_s(history: History, times: RunTimes, period_s: Period) -> list[Sample]:
-    """Return the length of each outage within the period, as a sample at its begin."""
     outages_s = clip_periods(vault_down.outage_periods_s(history, times), period_s)
     return [Sample(begin_s, end_s - begin_s) for begin_s, end_s in outages_s]
 
 
 def _increases(counts: Sequence[Sample]) -> list[Sample]:
-    """Return by how much each target has counted up at each of its samples."""
-    present = [count for count in counts if count.value is not None]
-
     increases = []
-    for target, target_counts in by_target(present).items():
-        for before, after in pairwise(target_counts):
-            # A counter that was reset counts on from there.
-            increase = max(0.0, (after.value or 0) - (before.value or 0))
-            increases.append(Sample(after.at_s, increase, target=target))
+    for target, target_counts in by_target(counts).items():
+        for (_, before), (at_s, after) in pairwise(timed_values(target_counts)):
+            increase = max(0.0, after - before)  # The step of a reset counts as 0.
+            increases.append(Sample(at_s, increase, target=target))
     return sorted(increases, key=attrgetter("at_s"))
 
 

@@ -3,18 +3,20 @@
 A *limit* is an SLO: a minimum or a maximum for one series in one period of the run, such as "the
 p99 of `request_latency_ms` is at most 500 in the flood phase". It is kept or broken. If samples are
 missing, the rest can still break a limit, but cannot prove that it was kept, so it is unknown.
+
+In that example, `limit.series` is "request_latency_ms_p99", which includes the *statistic*, and
+`limit.definition.name` is "request_latency_ms".
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from statistics import fmean
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import Field
 
 from lab.checkers.failover import UNFINISHED
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.limit_samples import limited_samples
+from lab.checkers.limit_samples import samples_for_limit
 from lab.checkers.periods import Period
 from lab.checkers.requests import phase_period_s, requests_as_history
 from lab.checkers.result import VerdictPart
@@ -43,6 +45,7 @@ Chosen: it holds dozens of requests."""
 
 DIGITS_MIN = 3
 DIGITS_MAX = 12
+"""A value gets between these numbers of significant digits, as many as tell it from its bounds."""
 
 LimitStatus = Literal["kept", "broken", "unknown"]
 
@@ -77,22 +80,16 @@ class LimitResult(VerdictPart):
 
     @property
     def summary(self) -> str:
-        """Return the status and the value, such as "broken, 1.2 s"."""
         return f"{self.status}, {self.figure}" if self.figure else self.status
 
 
-@dataclass(frozen=True, slots=True)
-class _Observation:
-    """Holds the samples of one limit's period, and the run that they come from.
-
-    `source` is the history that has the limit's series. For a limit on the users' requests, it is
-    made from these requests. Otherwise it is the run's own `history`.
-    """
+class _Observation(NamedTuple):
+    """Holds the samples of one limit's period, and the run that they come from."""
 
     history: History
     times: RunTimes
     period_s: Period
-    source: History
+    series_history: History  # It is `history`, except for the users' requests, which are apart.
     samples: Series
 
 
@@ -106,8 +103,8 @@ def check_limits(
 
     results = []
     for limit in limits:
-        source = request_history if limit.definition.origin == "requests" else history
-        results.append(_check_limit(limit, history, times, source))
+        series_history = request_history if limit.definition.origin == "requests" else history
+        results.append(_check_limit(limit, history, times, series_history))
     return results
 
 
@@ -143,7 +140,7 @@ def judged_value(limit: Limit, samples: Series) -> float:
 def _statistic_of(limit: Limit) -> str | None:
     series, statistic = split_statistic(limit.series)
     if series == FAILED_SERIES and not statistic:
-        return "mean"
+        return "mean"  # The worst single request would always be 1 or 0.
     return statistic
 
 
@@ -151,8 +148,11 @@ def _worst_value(limit: Limit, values: Sequence[float]) -> float:
     if limit.definition.is_counter:  # A counter only rises, so its final value counts.
         return max(values)
 
-    is_below_min = limit.min is not None and min(values) < limit.min
-    return min(values) if is_below_min or limit.max is None else max(values)
+    if limit.max is None:
+        return min(values)
+    if limit.min is not None and min(values) < limit.min:  # It has both bounds, and broke this one.
+        return min(values)
+    return max(values)
 
 
 def _failed_shares(requests: Series) -> list[float]:
@@ -169,7 +169,7 @@ def _failed_shares(requests: Series) -> list[float]:
 
 
 def _check_limit(
-    limit: Limit, history: History, times: RunTimes | None, source: History
+    limit: Limit, history: History, times: RunTimes | None, series_history: History
 ) -> LimitResult:
     period_s = checked_period_s(limit, history, times)
     if times is None or period_s is None:
@@ -181,16 +181,24 @@ def _check_limit(
     if series.origin == "total":
         return _check_shipper_total(limit, history, times)
 
-    limit = _cut_to_end_of_run(limit, times)
-    samples = limited_samples(series, source, times, period_s)
+    as_run = _cut_to_end_of_run(limit, times)  # Its reason names the period that really passed.
+    samples = samples_for_limit(series, series_history, times, period_s)
     if series.origin == "failover" and samples:
-        return _check_failovers(limit, samples)
+        return _check_failovers(as_run, samples)
 
-    stored = (samples_between(source.samples(name), *period_s) for name in _stored_series(limit))
-    if not present_values(samples) or not any(stored):
-        reason = f"there is no value of {series.name} {limit.describe_period()}"
+    observed = _Observation(history, times, period_s, series_history, samples)
+    if not _was_measured(limit, observed):
+        reason = f"there is no value of {series.name} {as_run.describe_period()}"
         return _result(limit, "unknown", reason)
-    return _check_samples(limit, _Observation(history, times, period_s, source, samples))
+    return _check_samples(as_run, observed)
+
+
+def _was_measured(limit: Limit, observed: _Observation) -> bool:
+    # A counter starts at 0 even if its probe never ran, so stored samples are needed too.
+    for name in _stored_series(limit):
+        if samples_between(observed.series_history.samples(name), *observed.period_s):
+            return bool(present_values(observed.samples))
+    return False
 
 
 def _check_shipper_total(limit: Limit, history: History, times: RunTimes) -> LimitResult:
@@ -212,7 +220,6 @@ def _check_shipper_total(limit: Limit, history: History, times: RunTimes) -> Lim
 
 
 def _check_failovers(limit: Limit, failovers: Series) -> LimitResult:
-    """Check the durations of failovers, such as the replacements of killed pods."""
     value = judged_value(limit, failovers)
     reason = _describe_value(limit, value, target=None)
 
@@ -229,7 +236,7 @@ def _check_failovers(limit: Limit, failovers: Series) -> LimitResult:
 def _check_samples(limit: Limit, observed: _Observation) -> LimitResult:
     value = judged_value(limit, observed.samples)
     reason = _describe_value(limit, value, _worst_target(limit, observed, value))
-    gap = _describe_first_gap(limit, observed)
+    gap = _find_gap(limit, observed)
 
     # A counter may have reached its minimum while it was not measured.
     could_reach_min = gap is not None and _is_counter_below_min(limit, value)
@@ -243,6 +250,31 @@ def _check_samples(limit: Limit, observed: _Observation) -> LimitResult:
     if gap is not None:
         return _result(limit, "unknown", gap, value)
     return _result(limit, "kept", reason, value)
+
+
+def _find_gap(limit: Limit, observed: _Observation) -> str | None:
+    if not has_enough_samples(observed.samples):
+        total = len(observed.samples)
+        missing = total - len(present_values(observed.samples))
+        period = limit.describe_period()
+        return f"{missing} of {total} samples of {limit.definition.name} are missing {period}"
+    if limit.definition.is_sparse:  # Such a series has no samples while all is well.
+        return None
+
+    # A minimum for the largest value of all nodes is kept as soon as any one node reaches it.
+    needs_all_targets = limit.definition.targets != "max" or limit.max is not None
+    history = observed.history
+    for name in _stored_series(limit):
+        stored = observed.series_history.samples(name)
+        if gap := describe_gaps(history, observed.times, name, observed.period_s, stored):
+            return gap
+
+        targets = expected_targets(history, name)
+        if not needs_all_targets or len(targets) <= 1:
+            continue
+        if gap := describe_unseen_target(history, observed.times, name, observed.period_s, targets):
+            return gap
+    return None
 
 
 def _result(
@@ -264,7 +296,6 @@ def _is_counter_below_min(limit: Limit, value: float) -> bool:
 
 
 def _stored_series(limit: Limit) -> Sequence[str]:
-    """Return the series in the history from which the limit's series is read or computed."""
     return limit.definition.sources or [limit.definition.name]
 
 
@@ -272,41 +303,14 @@ def _stored_series(limit: Limit) -> Sequence[str]:
 
 
 def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
-    """Return the limit with the end of the run as its `to_s`, if the run ended before that."""
     lasted_s = round(times.end_s - times.steady_end_s)
     if limit.to_s is not None and (limit.from_s or 0) < lasted_s < limit.to_s:
         return limit.model_copy(update={"to_s": lasted_s})
     return limit
 
 
-def _describe_first_gap(limit: Limit, observed: _Observation) -> str | None:
-    """Say what was not measured: many samples, a part of the period, or one node."""
-    series = limit.definition
-    if not has_enough_samples(observed.samples):
-        total = len(observed.samples)
-        missing = total - len(present_values(observed.samples))
-        period = limit.describe_period()
-        return f"{missing} of {total} samples of {series.name} are missing {period}"
-    if series.is_sparse:  # Such a series has no samples while all is well.
-        return None
-
-    # A minimum for the largest value of all nodes is kept as soon as any one node reaches it.
-    one_target_suffices = series.targets == "max" and limit.max is None
-    history = observed.history
-    for name in _stored_series(limit):
-        samples = observed.source.samples(name)
-        gap = describe_gaps(history, observed.times, name, observed.period_s, samples)
-        targets = expected_targets(history, name)
-        if gap is None and len(targets) > 1 and not one_target_suffices:
-            gap = describe_unseen_target(history, observed.times, name, observed.period_s, targets)
-        if gap:
-            return gap
-    return None
-
-
 def _worst_target(limit: Limit, observed: _Observation, value: float) -> str | None:
-    """Return the node or other target that had the value, if there is one among several."""
-    if _statistic_of(limit) or len(observed.source.targets(limit.definition.name)) <= 1:
+    if _statistic_of(limit) or len(observed.series_history.targets(limit.definition.name)) <= 1:
         return None
     return next(sample.target for sample in observed.samples if sample.value == value)
 
@@ -330,7 +334,7 @@ def _describe_value(limit: Limit, value: float, target: str | None) -> str:
     if target:
         figure += f" on {short_node(target)}"
 
-    is_increase = limit.definition.is_counter and limit.series == limit.definition.name
+    is_increase = limit.definition.is_counter and not _statistic_of(limit)
     verb = "rose by" if is_increase else "was"
     period = limit.describe_period()
     return f"{limit.series} {verb} {figure} {period}; allowed is {limit.describe_bounds()}"
@@ -341,8 +345,8 @@ def _format_measured(value: float, limit: Limit | LimitResult) -> str:
     bounds = [bound for bound in (limit.min, limit.max) if bound is not None]
     other_bounds = [bound for bound in bounds if bound != value]
 
-    for digits in range(DIGITS_MIN, DIGITS_MAX + 1):
+    for digits in range(DIGITS_MIN, DIGITS_MAX):
         text = format_value(value, limit.series, digits)
         if all(text != format_value(bound, limit.series, digits) for bound in other_bounds):
-            break
-    return text
+            return text
+    return format_value(value, limit.series, DIGITS_MAX)

@@ -2,10 +2,11 @@
 
 The steady phase, before any fault, gives two levels. A backlog at the *threshold* means that the
 log shippers are far behind. A backlog up to the *normal* level means that they have caught up.
+After an outage, the shippers catch up in a *flood*.
 """
 
 from dataclasses import dataclass
-from itertools import pairwise
+from itertools import pairwise, zip_longest
 from typing import Self
 
 from lab.checkers.run_times import RunTimes
@@ -29,17 +30,19 @@ from lab.history.history import History, Sample
 LINE_BYTES = 200
 """A log line has about this size."""
 
-BACKLOG_GROWTH_FACTOR = 10
+THRESHOLD_FACTOR = 10
 """The threshold is this multiple of the steady backlog. Normal batches easily double it."""
-BACKLOG_GROWTH_S_MAX = 30
-"""Growth by the logs of this many seconds is always enough. Filebeat flushes every 10 s, so ten
-times its backlog would be 100 s."""
-BACKLOG_SHIPPING_S_MIN = 10
-"""The threshold is at least the logs of this many seconds, as a stalled host causes 2 to 5 s."""
+CEILING_LOGS_S = 30
+"""It is at most the logs of this many seconds above the steady backlog. Filebeat flushes every
+10 s, so ten times its backlog would be 100 s of logs."""
+FLOOR_LOGS_S = 10
+"""It is at least the logs of this many seconds, as a stalled host causes 2 to 5 s."""
 BACKLOG_BYTES_MIN = 20_000
 """With almost idle shippers, the threshold is still about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
 """A backlog counts if it lasts for more than one sample."""
+LOOK_BACK_S = BACKLOG_SUSTAINED_S
+"""A sample of at most this age still gives the size of the backlog."""
 
 WATCHED_S_MIN = 15.0
 """A trend needs this many seconds. A shorter period can lie between two flushes of a shipper."""
@@ -70,7 +73,7 @@ class LogBacklog:
         threshold_bytes = _threshold_bytes(steady_mean(samples, times), bytes_per_s)
 
         steady_p99_bytes = percentile(steady_values(samples, times) or [0.0], 0.99)
-        normal_bytes = _tolerated_bytes(steady_p99_bytes, threshold_bytes)
+        normal_bytes = _normal_bytes(steady_p99_bytes, threshold_bytes)
         return cls(samples, times, bytes_per_s, threshold_bytes, normal_bytes)
 
     def drained_at_s(self, since_s: float) -> float | None:
@@ -80,16 +83,19 @@ class LogBacklog:
         A backlog that builds up later is an effect of the failure.
         """
         if not self.samples:
-            return since_s
+            return since_s  # A run that measures no backlog has none to wait for.
 
-        before = timed_values(samples_between(self.samples, since_s - BACKLOG_SUSTAINED_S, since_s))
-        sizes = before[-1:] + timed_values(samples_between(self.samples, since_s, self.times.end_s))
+        sizes = timed_values(samples_between(self.samples, since_s, self.times.end_s))
+        if before := timed_values(samples_between(self.samples, since_s - LOOK_BACK_S, since_s)):
+            _, last_size = before[-1]
+            sizes.insert(0, (since_s, last_size))
 
-        drained_s = [at_s for at_s, size in sizes if size <= self.normal_bytes]
-        for (at_s, size), (_, next_size) in pairwise(sizes):
-            if size < self.threshold_bytes and next_size >= size:
-                drained_s.append(at_s)
-        return max(min(drained_s), since_s) if drained_s else None
+        next_sizes = [size for _, size in sizes[1:]]
+        for (at_s, size), next_size in zip_longest(sizes, next_sizes):
+            has_stopped_falling = next_size is not None and next_size >= size
+            if size <= self.normal_bytes or (size < self.threshold_bytes and has_stopped_falling):
+                return at_s
+        return None
 
     def time_behind_s(self, since_s: float) -> float:
         """Add up the periods from reaching the threshold until the backlog is normal again."""
@@ -110,7 +116,7 @@ class LogBacklog:
     def final_growth_bytes_per_s(self) -> float | None:
         """Return the trend at the end of the run. It is 0 for mere noise, and None if unknown."""
         noise_bytes = self._noise_bytes()
-        samples = trend_samples(self.samples, self.times, self.times.from_release_s)
+        samples = trend_samples(self.samples, self.times, outage_end_s=self.times.from_release_s)
         sizes = timed_values(samples)
 
         watched_s = covered_time_s(sizes)
@@ -124,36 +130,39 @@ class LogBacklog:
         return 0.0 if latest and latest[-1] <= self.normal_bytes else None
 
     def _noise_bytes(self) -> float:
-        """Return by how much the backlog may change without that being a trend."""
-        # A shipper that falls behind even before the fault has a large and growing steady backlog.
-        # Neither is noise, so only the variation around the trend counts.
+        """Return by how much the backlog may change without that being a trend.
+
+        That is the normal level of a backlog that consists only of its steady variation. A shipper
+        that falls behind even before the fault has a large and growing backlog, which is no noise.
+        """
         sizes = timed_values(steady_samples(self.samples, self.times))
         slope = fit_line(sizes).slope
-        residuals = [size - slope * at_s for at_s, size in sizes]
-        variation_bytes = percentile(residuals, 0.99) - percentile(residuals, 0.01)
+        detrended = [size - slope * at_s for at_s, size in sizes]
+        variation_bytes = percentile(detrended, 0.99) - percentile(detrended, 0.01)
 
-        level_bytes = min(steady_mean(self.samples, self.times), variation_bytes)
-        threshold_bytes = _threshold_bytes(level_bytes, self.shipped_bytes_per_s)
-        return _tolerated_bytes(variation_bytes, threshold_bytes)
+        # The threshold derives from a mean, so the real mean counts if it is the smaller one.
+        mean_bytes = min(steady_mean(self.samples, self.times), variation_bytes)
+        threshold_bytes = _threshold_bytes(mean_bytes, self.shipped_bytes_per_s)
+        return _normal_bytes(variation_bytes, threshold_bytes)
 
 
-def trend_samples(backlog: Series, times: RunTimes, returned_s: float) -> list[Sample]:
-    """Return the second half of the samples after Kafka's return and the flood phase.
+def trend_samples(backlog: Series, times: RunTimes, outage_end_s: float) -> list[Sample]:
+    """Return the second half of the samples after both the outage and the planned flood.
 
     In the first half, a shipper may still pause between its retries.
     """
-    undisturbed_s = max(returned_s, times.flood_end_s or 0.0)
+    undisturbed_s = max(outage_end_s, times.flood_end_s or 0.0)
     return samples_between(backlog, (undisturbed_s + times.end_s) / 2, times.end_s)
 
 
 def _threshold_bytes(steady_bytes: float, shipped_bytes_per_s: float) -> float:
     """Return the threshold. With a steady backlog of 50 kB and 10 kB/s shipped, it is 350 kB."""
-    grown_bytes = BACKLOG_GROWTH_FACTOR * steady_bytes
+    threshold = THRESHOLD_FACTOR * steady_bytes
     if shipped_bytes_per_s:
-        grown_bytes = min(grown_bytes, steady_bytes + BACKLOG_GROWTH_S_MAX * shipped_bytes_per_s)
-    return max(grown_bytes, BACKLOG_SHIPPING_S_MIN * shipped_bytes_per_s, BACKLOG_BYTES_MIN)
+        threshold = min(threshold, steady_bytes + CEILING_LOGS_S * shipped_bytes_per_s)
+    return max(threshold, FLOOR_LOGS_S * shipped_bytes_per_s, BACKLOG_BYTES_MIN)
 
 
-def _tolerated_bytes(usual_bytes: float, threshold_bytes: float) -> float:
-    """Return the size that is still unremarkable: twice the usual, or a fifth of the threshold."""
+def _normal_bytes(usual_bytes: float, threshold_bytes: float) -> float:
+    """Return the normal level: the larger of twice the usual size and a fifth of the threshold."""
     return max(2 * usual_bytes, threshold_bytes / 5)

@@ -3,12 +3,15 @@
 Each Consul agent is a *member* of the pool, and is *gone* if its state is failed or left. The
 history has one server's view of the pool: a `member_change` event for each change of state, and
 sampled counts such as `members_alive`.
+
+A departure is *orderly* if the member left gracefully or someone deleted its pod. Otherwise the
+member is *lost*. A change is *planned* if a fault of the experiment replaced exactly that pod.
 """
 
 import math
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from operator import attrgetter, itemgetter
 from statistics import median_low
@@ -22,13 +25,13 @@ from lab.history.pod_changes import PodChange, find_pod_changes
 
 GONE_STATES = ("failed", "left")
 CHURN_WINDOW_S = 20
-"""The sliding window is about as long as a false suspicion, and much shorter than the flood."""
+"""Changes are counted in this window. A wrongly suspected member is gone about as long."""
 SAMPLE_TIME_TOLERANCE_S = 0.5
 """Readings within this time belong to one sample. It is half of the shortest interval."""
 FALSE_POSITIVES_ALLOWED = 2.0
 """A calm pool may mark this many running members as failed, since one or two always flap."""
-DELIBERATE_POD_ENDS = ("update", "kill", "lab", "outside")
-"""With these causes, a pod was deleted on purpose and not evicted."""
+ORDERLY_POD_ENDS = ("update", "kill", "lab", "outside")
+"""A rolling update, a fault, a step that scales the app, or a user's kubectl deleted the pod."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,13 +43,11 @@ class ExplainedChange:
 
     @property
     def is_planned(self) -> bool:
-        """Return whether a fault replaced the member's pod on purpose."""
         return self.pod_change is not None and self.pod_change.is_planned
 
     @property
     def is_orderly_departure(self) -> bool:
-        """Return whether the member left gracefully, or failed because its pod was deleted."""
-        was_deleted = self.pod_change is not None and self.pod_change.cause in DELIBERATE_POD_ENDS
+        was_deleted = self.pod_change is not None and self.pod_change.cause in ORDERLY_POD_ENDS
         return self.event["state"] == "left" or (self.event["state"] == "failed" and was_deleted)
 
 
@@ -67,8 +68,10 @@ def member_changes(history: History) -> Iterator[ExplainedChange]:
         is_departure = event["state"] in GONE_STATES
         if pod_change is None:
             is_explained = False
-        elif pod_change.is_end or is_departure:
-            is_explained = pod_change.is_end and is_departure
+        elif pod_change.is_end:
+            is_explained = is_departure
+        elif is_departure:
+            is_explained = False  # The pod was created, and still exists.
         else:
             join = (event["member"], pod_change.event.seq)
             is_explained = join not in explained_joins
@@ -77,7 +80,6 @@ def member_changes(history: History) -> Iterator[ExplainedChange]:
 
 
 def _with_latest_pod_change(history: History) -> Iterator[tuple[Event, PodChange | None]]:
-    """Yield each `member_change` event with the last earlier change of the member's pod."""
     upcoming = deque(find_pod_changes(history))
     latest_by_pod: dict[str, PodChange] = {}
 
@@ -107,22 +109,32 @@ def gone_members(history: History, times: RunTimes) -> set[str]:
 
 
 def gone_share(history: History, times: RunTimes) -> list[Sample]:
-    """Return the members that are gone at each sample, as a share of the steady pool.
+    """Return the gone members as a share of the steady pool. With replacements, it can exceed 1."""
+    return _as_shares(_gone_counts(history), steady_pool_size(history, times))
 
-    The share exceeds 1 if the members' replacements were lost too.
-    """
-    pool_size = max(1, steady_pool_size(history, times))
+
+def lost_share(history: History, times: RunTimes) -> list[Sample]:
+    """Return `gone_share` without orderly departures, which Consul lists for at least a day."""
+    orderly_absences = PeriodCounter(_orderly_absences_s(history))
+
+    lost_counts = []
+    for gone in _gone_counts(history):
+        orderly = orderly_absences.count_at(gone.at_s + SAMPLE_TIME_TOLERANCE_S)
+        lost = None if gone.value is None else max(0, round(gone.value) - orderly)
+        lost_counts.append(Sample(gone.at_s, lost))
+    return _as_shares(lost_counts, steady_pool_size(history, times))
+
+
+def _gone_counts(history: History) -> Iterator[Sample]:
     nobody_left = [Sample(at_s=0.0, value=0.0)]
     left_counts = history.samples("members_left") or nobody_left
 
-    shares = []
     for failed in history.samples("members_failed"):
         left = _latest_value(left_counts, until_s=failed.at_s + SAMPLE_TIME_TOLERANCE_S)
         if failed.value is None or left is None:
-            shares.append(Sample(failed.at_s, None))
+            yield Sample(failed.at_s, None)
         else:
-            shares.append(Sample(failed.at_s, (failed.value + left) / pool_size))
-    return shares
+            yield Sample(failed.at_s, failed.value + left)
 
 
 def _latest_value(samples: Sequence[Sample], until_s: float) -> float | None:
@@ -130,20 +142,11 @@ def _latest_value(samples: Sequence[Sample], until_s: float) -> float | None:
     return samples[earlier_count - 1].value if earlier_count else None
 
 
-def lost_share(history: History, times: RunTimes) -> list[Sample]:
-    """Return `gone_share` without orderly departures, which Consul lists for at least a day."""
-    pool_size = max(1, steady_pool_size(history, times))
-    orderly_absences = PeriodCounter(_orderly_absences_s(history))
-
-    shares = []
-    for share in gone_share(history, times):
-        if share.value is None:
-            shares.append(share)
-        else:
-            gone = round(share.value * pool_size)
-            orderly = orderly_absences.count_at(share.at_s + SAMPLE_TIME_TOLERANCE_S)
-            shares.append(Sample(share.at_s, max(0, gone - orderly) / pool_size))
-    return shares
+def _as_shares(counts: Iterable[Sample], pool_size: int) -> list[Sample]:
+    return [
+        count if count.value is None else Sample(count.at_s, count.value / max(1, pool_size))
+        for count in counts
+    ]
 
 
 def _orderly_absences_s(history: History) -> list[Period]:

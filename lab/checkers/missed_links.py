@@ -1,7 +1,9 @@
 """Explains why an expected link stayed quiet, and names the setting to change.
 
-A *link* is one step of the cascade, and is *quiet* if that step did not happen. The cascade begins
-with the *flood*, in which the pods' sidecars send the logs that piled up during Kafka's outage.
+A *link* is one step of the cascade, and is *quiet* if that step did not happen. After Kafka's
+outage (0), the pods' sidecars send their logs in a *flood* (1). Nodes starve (2) and are lost (3),
+and their pods are evicted (4). When the nodes return, Consul and its users fail (5 to 10).
+
 Each function in `_EXPLANATIONS` looks for one known cause, such as a flood that was too short. If
 none applies, the link gets its general `ADVICE`.
 """
@@ -25,9 +27,10 @@ from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, n
 from lab.checkers.result import LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_mean
-from lab.checkers.speed import UNPLANNED_FLOOD_S, planned_flood_s
+from lab.checkers.speed import DEFAULT_FLOOD_S, planned_flood_s
 from lab.experiments.links import METASTABLE_LINK
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
+from lab.history.experiment import StoredExperiment
 from lab.history.history import History
 
 SHORT_FLOOD_SHARE = 0.7
@@ -38,10 +41,11 @@ SAFE_SYSTEM_CPU_SHARE = 1 / 3
 LATE_LOSS_GRACE_PERIODS = 3
 """A node that starves from the start of the flood is lost after one or two grace periods."""
 
-LINKS_OF_LOST_NODES = range(STARVATION_LINK, METASTABLE_LINK + 1)
-"""These links fire only if the flood starves nodes."""
+LINKS_THAT_NEED_STARVATION = range(STARVATION_LINK, METASTABLE_LINK + 1)
 LINKS_OF_RETURNING_NODES = range(GOSSIP_LINK, METASTABLE_LINK + 1)
 """These links fire when the lost nodes return and end their pods."""
+PREREQUISITE_LINKS = range(KAFKA_LINK, EVICTION_LINK + 1)
+"""If one of these links stays quiet, so do all later ones."""
 
 MORE_LOAD_ON_CONSUL = "raise workload.watches, or lower shape.consul_cap_multiple"
 ADVICE = {
@@ -83,8 +87,11 @@ def _reasons_of_quiet_links(run: MeasuredRun) -> dict[int, str]:
     first_link_by_reason: dict[str, int] = {}
     for result in missed:
         reason = _reason_with_advice(run, result)
-        first_link = first_link_by_reason.setdefault(reason, result.link)
-        reasons[result.link] = reason if first_link == result.link else f"see link {first_link}"
+        if reason in first_link_by_reason:
+            reasons[result.link] = f"see link {first_link_by_reason[reason]}"
+        else:
+            reasons[result.link] = reason
+            first_link_by_reason[reason] = result.link
     return reasons
 
 
@@ -97,35 +104,40 @@ def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
     return "; ".join(clause for clause in clauses if clause)
 
 
-def _flood_was_short(run: MeasuredRun, link: int) -> str | None:
+def _explain_short_flood(run: MeasuredRun, link: int) -> str | None:
     drained_s = find_result(run.links, FLOOD_LINK).recovered_at_s
     returned_s = log_flood.broker_release_s(run.history, run.times)
-    if link not in LINKS_OF_LOST_NODES or drained_s is None or returned_s is None:
+    if link not in LINKS_THAT_NEED_STARVATION or drained_s is None or returned_s is None:
         return None
 
-    flood_s = max(1.0, drained_s - returned_s)
-    needed_s = FLOOD_S if planned_flood_s(run.history) else UNPLANNED_FLOOD_S
-    if flood_s >= SHORT_FLOOD_SHARE * needed_s:
+    # What counts is the length that the cascade needs, even if the run planned for another one.
+    has_recorded_plan = bool(planned_flood_s(run.history))
+    needed_s = FLOOD_S if has_recorded_plan else DEFAULT_FLOOD_S
+    lasted_s = max(1.0, drained_s - returned_s)
+    if lasted_s >= SHORT_FLOOD_SHARE * needed_s:
         return None
 
-    problem = f"the flood lasted only {flood_s:.0f} s, and the cascade needs about {needed_s:g} s"
-    experiment = run.history.experiment
+    problem = f"the flood lasted only {lasted_s:.0f} s, and the cascade needs about {needed_s:g} s"
+    return f"{problem}; {_advise_longer_flood(run.history.experiment, lasted_s, needed_s)}"
+
+
+def _advise_longer_flood(experiment: StoredExperiment, lasted_s: float, needed_s: float) -> str:
     if experiment.workload.flood_lines_per_s:
-        return f"{problem}; raise workload.flood_lines_per_s"
+        return "raise workload.flood_lines_per_s"
 
     # Scale the backlog by the missing length of the flood, rounded up to 10 s.
     backlog_s = experiment.workload.backlog_s or experiment.outage_s
-    longer_backlog_s = 10 * math.ceil(backlog_s * needed_s / flood_s / 10)
+    longer_backlog_s = 10 * math.ceil(backlog_s * needed_s / lasted_s / 10)
     settings = f"--set workload.backlog_s={longer_backlog_s}"
 
     pause_s = shortest_pause_s(longer_backlog_s)
     if pause_s > experiment.outage_s:
         settings += f" --set outage_s={pause_s}"
-    return f"{problem}; try {settings}, or lab calibrate if the lab chose the backlog"
+    return f"try {settings}, or lab calibrate if the lab chose the backlog"
 
 
-def _flood_left_kubelets_their_cpu(run: MeasuredRun, link: int) -> str | None:
-    if link not in LINKS_OF_LOST_NODES or first_loss_times_s(run.history, run.times):
+def _explain_spare_cpu(run: MeasuredRun, link: int) -> str | None:
+    if link not in LINKS_THAT_NEED_STARVATION or first_loss_times_s(run.history, run.times):
         return None
 
     share = system_cpu_share_in_flood(run.history, run.times)
@@ -139,8 +151,8 @@ def _flood_left_kubelets_their_cpu(run: MeasuredRun, link: int) -> str | None:
 
 def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
     """Return the median share of their steady CPU that kubelets and runtimes got in the flood."""
-    flood_s = log_flood.flood_period_s(history, times)
-    if flood_s is None:
+    flood = log_flood.flood_period_s(history, times)
+    if flood is None:
         return None
 
     shares = []
@@ -148,28 +160,27 @@ def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None
         samples = history.samples("system_services_cpu_cores", node)
         steady_cores = steady_mean(samples, times)
         if steady_cores > 0:
-            flood_cores = present_values(samples_between(samples, *flood_s))
+            flood_cores = present_values(samples_between(samples, *flood))
             shares += [cores / steady_cores for cores in flood_cores]
     return median(shares) if shares else None
 
 
-def _nodes_never_returned(run: MeasuredRun, link: int) -> str | None:
+def _explain_absent_nodes(run: MeasuredRun, link: int) -> str | None:
     still_lost = nodes_still_lost(run.history, run.times)
     if link not in LINKS_OF_RETURNING_NODES or not still_lost:
         return None
     return f"the run ended before {join_names(still_lost)} returned; raise recovery_s"
 
 
-def _earlier_link_was_quiet(run: MeasuredRun, link: int) -> str | None:
-    """Blame an earlier quiet link, if it is one that all later links depend on."""
+def _explain_quiet_prerequisite(run: MeasuredRun, link: int) -> str | None:
     first_quiet = run.missed_links[0]
-    if first_quiet < link and first_quiet <= EVICTION_LINK:
+    if first_quiet < link and first_quiet in PREREQUISITE_LINKS:
         return f"link {first_quiet} before it stayed quiet too"
     return None
 
 
-def _nodes_were_lost_late(run: MeasuredRun, link: int) -> str | None:
-    """Blame a very fast core, on which a starved node is lost late, and so returns too soon."""
+def _explain_late_loss(run: MeasuredRun, link: int) -> str | None:
+    """A node returns when the flood ends, so one that is lost late is not away for long enough."""
     if link not in LINKS_OF_RETURNING_NODES or not run.history.sizing.caps:
         return None
 
@@ -188,10 +199,10 @@ def _nodes_were_lost_late(run: MeasuredRun, link: int) -> str | None:
 
 
 _EXPLANATIONS: tuple[Callable[[MeasuredRun, int], str | None], ...] = (
-    _flood_was_short,
-    _flood_left_kubelets_their_cpu,
-    _nodes_never_returned,
-    _earlier_link_was_quiet,
-    _nodes_were_lost_late,
+    _explain_short_flood,
+    _explain_spare_cpu,
+    _explain_absent_nodes,
+    _explain_quiet_prerequisite,
+    _explain_late_loss,
 )
 """Each takes the run and a quiet link's number. The first that returns a text gives the reason."""

@@ -59,28 +59,29 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
 def _judge_cluster(
     history: History, times: RunTimes, pool: Literal["shared", "own"], number: int
 ) -> NeighbourVerdict:
-    neighbour = neighbour_history(history, number)
+    as_seen = neighbour_history(history, number)
 
     results = []
     for link in NODE_LINKS + POOL_LINKS:
-        if link.check:
-            result = link.check(neighbour, times)
-            results.append(without_unseen_claims(link, result, neighbour, times))
+        if link.check:  # All four have one, but the field is optional.
+            result = link.check(as_seen, times)
+            results.append(without_unseen_claims(link, result, as_seen, times))
 
-    state, reason = _state_and_reason(results)
-    false_failures = _count_false_failures(history, times) + _count_false_failures(neighbour, times)
+    condition, reason = _condition_and_reason(results)
+    # The first cluster and the neighbour each have their own view of the pool, and both count.
+    false_failures = _count_false_failures(history, times) + _count_false_failures(as_seen, times)
     return NeighbourVerdict(
         pool=pool,
-        condition=state,
+        condition=condition,
         reason=reason,
         links=results,
         held_for_failed=false_failures,
-        after_the_kills=measure_pool_recovery(neighbour, times),
+        after_the_kills=measure_pool_recovery(as_seen, times),
     )
 
 
 def neighbour_history(history: History, number: int = 1) -> History:
-    """Return the history as a neighbour saw it, without the prefix in its names."""
+    """Return the history as one neighbour saw it, in which `neighbour2_node` becomes `node`."""
     prefix = series_prefix(number)
     probes = [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]
 
@@ -94,12 +95,17 @@ def neighbour_history(history: History, number: int = 1) -> History:
                 events.append(replace(event, fields=fields))
         elif event.kind.startswith(prefix):
             events.append(replace(event, kind=event.kind.removeprefix(prefix)))
-        elif event.kind not in FIRST_CLUSTER_EVENTS and not event.kind.startswith(NAME_PREFIX):
-            events.append(event)  # Phases and faults, for example, belong to all clusters.
+        elif _concerns_all_clusters(event):
+            events.append(event)
     return History(events)
 
 
-def _state_and_reason(results: Sequence[LinkResult]) -> tuple[ObservedState, str]:
+def _concerns_all_clusters(event: Event) -> bool:
+    is_of_any_neighbour = event.kind.startswith(NAME_PREFIX)
+    return not is_of_any_neighbour and event.kind not in FIRST_CLUSTER_EVENTS
+
+
+def _condition_and_reason(results: Sequence[LinkResult]) -> tuple[ObservedState, str]:
     fired = [result for result in results if result.status == "fired"]
     node_link_numbers = {link.number for link in NODE_LINKS}
 
@@ -121,7 +127,6 @@ def _describe_links(results: Sequence[LinkResult]) -> str:
 
 
 def _count_false_failures(history: History, times: RunTimes) -> int:
-    """Count how often this history marks a running agent of a neighbour as failed."""
     changes = times.judged_events(history, "member_change")
     failures = [event for event in changes if event["state"] == "failed"]
     return sum(is_neighbour(str(event["member"])) for event in failures if event.get("living"))

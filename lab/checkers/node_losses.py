@@ -25,10 +25,10 @@ class Replacement:
 
     created_at_s: float
     node: str = ""
-    scheduled_at_s: float = 0.0
+    scheduled_at_s: float = 0.0  # It is set together with `node`.
     ready_at_s: float = math.inf
-    was_unschedulable: bool = False
-    went_to_lost_node: bool = False
+    was_unschedulable: bool = False  # At first, no node had room for it.
+    went_to_lost_node: bool = False  # It was scheduled to a node that was NotReady.
 
     @property
     def has_run(self) -> bool:
@@ -37,25 +37,15 @@ class Replacement:
 
 @dataclass(slots=True)
 class NodeLoss:
-    """Describes one period in which a node was not Ready.
-
-    Args:
-        node: the node's name.
-        at_s: when the node was lost.
-        is_injected: whether a fault took the node away on purpose.
-        is_repeat: whether the node had been lost before.
-        received: the replacements that were scheduled to the node since its previous loss.
-        evicted_at_s: when its pods were evicted.
-        replacements: the pods that were created for the evicted ones.
-    """
+    """Describes one period in which a node was not Ready."""
 
     node: str
     at_s: float
-    is_injected: bool
-    is_repeat: bool
-    received: list[Replacement]
-    evicted_at_s: list[float] = field(default_factory=list)
-    replacements: list[Replacement] = field(default_factory=list)
+    is_injected: bool  # A fault took the node away on purpose.
+    is_repeat: bool  # The node had been lost before.
+    received: list[Replacement]  # These were scheduled to the node since its previous loss.
+    evicted_at_s: list[float] = field(default_factory=list)  # It has one time for each evicted pod.
+    replacements: list[Replacement] = field(default_factory=list)  # These replace the evicted pods.
 
 
 def find_node_losses(history: History) -> list[NodeLoss]:
@@ -96,7 +86,7 @@ class _MoveTracker:
         self._latest_loss_by_node: dict[str, NodeLoss] = {}
         self._arrivals_by_node: defaultdict[str, list[Replacement]] = defaultdict(list)
 
-        self._unseen_evictions_s = eviction_times_s(history, times)  # By pod.
+        self._pending_eviction_s_by_pod = eviction_times_s(history, times)
         self._awaiting_replacement: deque[NodeLoss] = deque()  # One entry for each evicted pod.
         self._replacements_by_pod: dict[str, Replacement] = {}
 
@@ -117,7 +107,7 @@ class _MoveTracker:
 
         if pod in self._replacements_by_pod:
             self._update_replacement(self._replacements_by_pod[pod], event)
-        if pod in self._unseen_evictions_s and event.at_s >= self._unseen_evictions_s[pod]:
+        if event.at_s >= self._pending_eviction_s_by_pod.get(pod, math.inf):
             self._record_eviction(event)
 
     def _open_loss(self, node: str, at_s: float) -> None:
@@ -132,7 +122,7 @@ class _MoveTracker:
         self._latest_loss_by_node[node] = loss
 
     def _record_eviction(self, event: Event) -> None:
-        del self._unseen_evictions_s[event["pod"]]
+        del self._pending_eviction_s_by_pod[event["pod"]]
         if loss := self._latest_loss_by_node.get(event.get("node")):
             loss.evicted_at_s.append(event.at_s)
             self._awaiting_replacement.append(loss)
@@ -156,7 +146,7 @@ class _MoveTracker:
 
         loss = self._latest_loss_by_node.get(node)
         if loss and replacement.scheduled_at_s < loss.at_s:
-            loss.received.append(replacement)  # The pod had arrived before the node was lost.
+            loss.received.append(replacement)  # The node was named late, only after its loss.
         elif node in self._not_ready_nodes:
             # The scheduler only avoids a lost node once that node has its taint.
             replacement.went_to_lost_node = True

@@ -11,8 +11,8 @@ from collections.abc import Iterable
 from lab.history.history import Sample
 
 EPISODE_GAP_S_MAX = 5.0
-"""Bad requests that are further apart belong to different episodes. Chosen: if one node in five is
-starved, two reads a second show it every 2.5 s."""
+"""Bad requests that are further apart belong to different episodes. Chosen: the probe asks two
+random pods a second, so if one node in five is starved, a read is bad every 2.5 s."""
 
 
 def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
@@ -21,32 +21,28 @@ def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
     For example, a request that began at 100 s and took 3 s passed 250 ms at 100.25 s. Its value is
     its duration in ms, or None if it failed. Without a threshold, the result is always its end.
     """
-    # Only a request that spans several ticks has its start recorded.
-    if request.started_s is not None and request.ended_s is not None:
+    if request.started_s is not None and request.ended_s is not None:  # It has its own times.
         return round(min(request.started_s + threshold_ms / 1000, request.ended_s), 4)
-    if request.value is None:
+    if request.value is None:  # Without a duration, only the start of its tick is known.
         return request.at_s
 
+    # It began with its tick, or earlier if its duration does not fit before the tick's end.
     started_s = request.at_s
     if request.ended_s is not None:
-        # A request that took longer than its tick began in an earlier one.
         started_s = min(started_s, request.ended_s - request.value / 1000)
     return round(started_s + min(threshold_ms, request.value) / 1000, 4)
 
 
-def episode_onset_s(bad_moments_s: Iterable[float], confirmed_s: float) -> float:
-    """Return the first bad moment of the episode that reaches up to `confirmed_s`.
-
-    With bad requests at 10, 30, 33 and 36 s, the episode that is confirmed at 36 s began at 30 s.
-    """
-    onset_s = confirmed_s
+def episode_onset_s(bad_moments_s: Iterable[float], last_bad_s: float) -> float:
+    """Return the begin of an episode. With bad moments at 10, 30, 33 and 36 s, it is 30 s."""
+    onset_s = last_bad_s
     for at_s in sorted(bad_moments_s, reverse=True):
         if onset_s - EPISODE_GAP_S_MAX <= at_s < onset_s:
             onset_s = at_s
     return onset_s
 
 
-def failures_onset_s(
+def bad_requests_onset_s(
     requests: Iterable[Sample], window_s: float, confirmed_s: float, threshold_ms: float = math.inf
 ) -> float:
     """Return the onset of the last episode of bad requests in the window up to `confirmed_s`.

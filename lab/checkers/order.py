@@ -19,7 +19,7 @@ AFTEREFFECT_S_MAX = 60.0
 """A link can cause another one until this long after it has recovered. Chosen: a starved node is
 lost after at most 50 s."""
 LINKS_AFTER_EVICTIONS = range(GOSSIP_LINK, DEPLOY_LINK + 1)
-"""In the recorded run of `cascade`, these links follow the first eviction."""
+"""On containers, these links follow the first eviction, as in the run that `lab example` shows."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
@@ -33,9 +33,11 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
     if at_s is None:
         return result
 
-    # The link's evidence may rank the candidates. Otherwise, the nearest link comes first.
-    nearest_first = sorted(LINKS[result.link].causes, reverse=True)
-    for number in result.evidence.get("explained_by", nearest_first):
+    candidates = result.ranked_causes
+    if candidates is None:
+        candidates = sorted(LINKS[result.link].causes, reverse=True)  # The nearest comes first.
+
+    for number in candidates:
         cause = by_number.get(number)
         acting_since_s = _acting_since_s(cause, at_s) if cause else None
         if acting_since_s is not None:
@@ -46,15 +48,15 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
 
 def _acting_since_s(cause: LinkResult, effect_s: float) -> float | None:
     """Return since when a link has acted, or None if it fired after the effect or is long over."""
-    # To imitate a long outage, the pods fill the backlog at once, which can be before the probe
-    # has noticed that Kafka is away.
+    # A link is named as the cause only if it came first. Kafka's outage is an exception: to imitate
+    # a long one, the pods write many logs at once, which can be before its probe has noticed it.
     tolerance_s = ORDER_TOLERANCE_S if cause.link == KAFKA_LINK else 0.0
     if cause.fired_at_s is None or cause.fired_at_s > effect_s + tolerance_s:
         return None
     if cause.recovered_at_s is not None and cause.recovered_at_s + AFTEREFFECT_S_MAX < effect_s:
         return None
 
-    # Logs that wait for Kafka harm nothing until it is back, so they act from the flood on.
+    # Logs that wait for Kafka harm nothing until it is back, so they act from that moment on.
     flood_s: float | None = cause.evidence.get("flood_at_s")
     return flood_s if flood_s is not None and flood_s <= effect_s else cause.fired_at_s
 
@@ -62,7 +64,7 @@ def _acting_since_s(cause: LinkResult, effect_s: float) -> float | None:
 def out_of_order_reasons(results: Sequence[LinkResult]) -> list[str]:
     """Return a sentence for each link that fired clearly before all of its fired causes."""
     fired_at_s = _firing_times_s(results)
-    fired_by_faults = {result.link for result in results if result.evidence.get("faults")}
+    fired_by_faults = {result.link for result in results if result.causing_faults}
 
     reasons = []
     for link, at_s in fired_at_s.items():
@@ -85,7 +87,7 @@ def fired_in_number_order(results: Sequence[LinkResult]) -> bool:
 
 
 def simulated_order_warnings(results: Sequence[LinkResult]) -> list[str]:
-    """Warn if a simulated outage of Kafka fired its links in another order than containers do."""
+    """Given the results of a simulation, warn if containers give another order."""
     fired_at_s = _firing_times_s(results)
     eviction_s = fired_at_s.get(EVICTION_LINK)
     if KAFKA_LINK not in fired_at_s or eviction_s is None:

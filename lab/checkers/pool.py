@@ -3,7 +3,7 @@
 A *phantom* is a dead member that the pool lists as alive again. A *false positive* is a running
 member that the pool marks as failed. The pool is *calm* once both its changes and its false
 positives are as rare as in the steady phase. These figures compare runs, such as those with two
-versions of Consul, and do not affect the verdict.
+versions of Consul, and do not affect the verdict. Until it is calm, the pool is *restless*.
 """
 
 from collections import Counter
@@ -36,7 +36,7 @@ EXTRA_MEMBER_CHANGES_MAX = 1
 """A calm window may have this many more changes than a steady one, as a large pool always flaps."""
 PRESENT_MEMBERS_SHARE_MIN = 0.9
 """A calm pool needs this share of its members, since an almost empty one has no changes either."""
-SETTLED_AFTER_S = 30.0
+CALM_S_MIN = 30.0
 """The pool must stay calm for longer than the pause between two waves of phantoms."""
 FINAL_WINDOW_S = 60.0
 """The figures for the end of a run cover this time, which has at least twelve samples."""
@@ -133,9 +133,7 @@ class Pool(VerdictPart):
     )
 
 
-class _Return(NamedTuple):
-    """Holds one time that the pool listed a member as alive again."""
-
+class _Rejoin(NamedTuple):
     member: str
     at_s: float
     is_phantom: bool
@@ -148,26 +146,26 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     if last_kill_s is None or last_kill_s >= times.end_s:
         return None
 
-    steady = (times.settled_s, times.steady_end_s)
+    steady = times.steady_period_s
     after_kills = (last_kill_s, times.end_s)
     at_end = (max(last_kill_s, times.end_s - FINAL_WINDOW_S), times.end_s)
 
     watched_s = round(times.end_s - last_kill_s, 3)
-    unstable_for_s = _unstable_for_s(history, times, last_kill_s)
-    has_settled = unstable_for_s is not None and unstable_for_s <= watched_s - SETTLED_AFTER_S
+    restless_for_s = _restless_for_s(history, times, last_kill_s)
+    is_calm = restless_for_s is not None and restless_for_s <= watched_s - CALM_S_MIN
 
-    returns = [back for back in _find_returns(history) if last_kill_s <= back.at_s <= times.end_s]
-    phantoms = [back.member for back in returns if back.is_phantom]
-    returns_by_phantom = Counter(phantoms)
+    rejoins = [join for join in _find_rejoins(history) if last_kill_s <= join.at_s <= times.end_s]
+    phantoms = [join.member for join in rejoins if join.is_phantom]
+    rejoins_by_phantom = Counter(phantoms)
     return Pool(
         last_kill_at_s=last_kill_s,
         watched_s=watched_s,
-        calm_after_s=unstable_for_s if has_settled else None,
-        restless_until_s=unstable_for_s,
+        calm_after_s=restless_for_s if is_calm else None,
+        restless_until_s=restless_for_s,
         phantoms=len(phantoms),
-        phantom_members=len(returns_by_phantom),
-        waves=max(returns_by_phantom.values(), default=0),
-        refuted=len(returns) - len(phantoms),
+        phantom_members=len(rejoins_by_phantom),
+        waves=max(rejoins_by_phantom.values(), default=0),
+        refuted=len(rejoins) - len(phantoms),
         false_positives=_member_time(history, SERVER_FP_SERIES, after_kills),
         false_positives_at_any=_member_time(history, ANY_AGENT_FP_SERIES, after_kills),
         false_positives_at_healthy=_member_time(history, HEALTHY_AGENT_FP_SERIES, after_kills),
@@ -183,11 +181,14 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     )
 
 
-def _find_returns(history: History) -> Iterator[_Return]:
-    """Yield each change of a member from failed or left to alive."""
+def _find_rejoins(history: History) -> Iterator[_Rejoin]:
+    """Yield each change of a member from failed or left to alive.
+
+    If a run does not record whether the member's process was `living`, its name tells. The member
+    `app-x7k2p-a2-0` is dead once its pod is deleted, or slot 2 has the generation `app-x7k2p-a2-1`.
+    """
     gone: set[str] = set()
     deleted_pods: set[str] = set()
-    # A killed agent's replacement has the same slot in its pod, and a higher generation.
     newest_generation: dict[tuple[str, int], int] = {}
 
     for event in history.events:
@@ -209,37 +210,37 @@ def _find_returns(history: History) -> Iterator[_Return]:
 
         gone.remove(name)
         is_running = event.get("living")
-        if is_running is None:  # Not every run records whether a member's process was running.
+        if is_running is None:
             was_replaced = member.generation < newest_generation[slot]
             is_running = not was_replaced and member.pod not in deleted_pods
-        yield _Return(name, event.at_s, is_phantom=not is_running)
+        yield _Rejoin(name, event.at_s, is_phantom=not is_running)
 
 
-def _unstable_for_s(history: History, times: RunTimes, last_kill_s: float) -> float | None:
+def _restless_for_s(history: History, times: RunTimes, last_kill_s: float) -> float | None:
     """Return the time from the last kill to the last sign of instability, if that was measured."""
     alive = samples_between(history.samples("members_alive"), last_kill_s, times.end_s)
     pool_size = steady_pool_size(history, times)
     if not alive or not pool_size:
         return None
 
-    # The signs are many changes, many false positives, and too few members.
-    unstable_at_s = _high_churn_moments_s(history, times, last_kill_s)
+    # The signs are many changes, many false positives, too few members, and a missing last sample.
+    restless_at_s = _high_churn_moments_s(history, times, last_kill_s)
 
     false_positives = history.samples(SERVER_FP_SERIES)
     allowed = steady_peak(false_positives, times) + FALSE_POSITIVES_ALLOWED
     later_counts = timed_values(samples_between(false_positives, last_kill_s, times.end_s))
-    unstable_at_s += [at_s for at_s, count in later_counts if count > allowed]
+    restless_at_s += [at_s for at_s, count in later_counts if count > allowed]
 
     needed = PRESENT_MEMBERS_SHARE_MIN * pool_size
-    unstable_at_s += [at_s for at_s, count in timed_values(alive) if count < needed]
+    restless_at_s += [at_s for at_s, count in timed_values(alive) if count < needed]
 
-    if alive[-1].value is None:  # A missing sample does not prove calm.
-        unstable_at_s.append(alive[-1].at_s)
-    return round(max(unstable_at_s, default=last_kill_s) - last_kill_s, 3)
+    if alive[-1].value is None:
+        restless_at_s.append(alive[-1].at_s)
+    return round(max(restless_at_s, default=last_kill_s) - last_kill_s, 3)
 
 
 def _high_churn_moments_s(history: History, times: RunTimes, since_s: float) -> list[float]:
-    """Return the times after `since_s` at which more members changed than in the steady phase."""
+    """Return the times after `since_s` with more changes in `CHURN_WINDOW_S` than usual."""
     events = [event for event in history.events_of("member_change") if event.at_s <= times.end_s]
     changes = [(event.at_s, str(event["member"])) for event in events]
 
@@ -303,6 +304,6 @@ def _latency(history: History, series: str, period_s: Period) -> Latency | None:
     return Latency(
         p50=percentile(values_ms, 0.5),
         p99=percentile(values_ms, 0.99),
-        n=len(values_ms) - failed,
+        n=len(values_ms) - failed,  # The percentiles include the failed requests, but `n` does not.
         failed=failed,
     )

@@ -12,7 +12,7 @@ from pydantic import Field
 from lab.checkers.links import log_flood
 from lab.checkers.links.link_numbers import FLOOD_LINK
 from lab.checkers.log_backlog import total_backlog, trend_samples
-from lab.checkers.periods import length_s, merge_periods
+from lab.checkers.periods import Period, length_s, merge_periods
 from lab.checkers.result import LinkResult, VerdictPart, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import covered_time_s, fit_line, samples_between, timed_values
@@ -41,7 +41,7 @@ class QuotaResult(VerdictPart):
         description="time for which the broker delayed producers after the steady phase; "
         "null if unknown"
     )
-    throttled_at_end: bool
+    throttled_at_end: bool  # It is true only if the backlog also outlasted the run.
     catch_up_s: float | None = Field(
         description="time from Kafka's return until the backlog was normal; "
         "null if that was not in the run"
@@ -61,16 +61,16 @@ def measure_quota(
     if quota is None or not (quota.get("bytes_per_s") and quota.get("normal_bytes_per_s")):
         return None
 
-    # A long delay counts in full: the broker forgets its cause while the producer still waits.
     delays = timed_values(samples_between(history.samples("kafka_throttle_s"), *times.judged_s))
-    waits_s = [(at_s, min(at_s + delay_s, times.end_s)) for at_s, delay_s in delays if delay_s > 0]
-    periods_s = merge_periods(waits_s, gap_s=THROTTLE_GAP_S_MAX)
+    periods_s = _throttled_periods_s(delays, times.end_s)
     ends_throttled = any(times.end_s - end_s <= THROTTLE_GAP_S_MAX for _, end_s in periods_s)
 
     # The check of the flood "fired" if there was a backlog, and "recovered" once that had drained.
     flood = find_result(links, FLOOD_LINK)
-    returned_s = log_flood.flood_at_s(history, times) or times.from_release_s
     is_behind = flood.status == "fired" and flood.recovered_at_s is None
+
+    # If Kafka was not seen to answer again after an outage, the heal of the last fault stands in.
+    returned_s = log_flood.flood_at_s(history, times) or times.from_release_s
     catch_up_s = None
     if flood.recovered_at_s is not None:
         catch_up_s = round(max(0.0, flood.recovered_at_s - returned_s), 1)
@@ -87,8 +87,13 @@ def measure_quota(
     )
 
 
+def _throttled_periods_s(delays: Sequence[tuple[float, float]], end_s: float) -> list[Period]:
+    """Return when producers waited. A delay counts in full, even if the next sample is 0."""
+    waits_s = [(at_s, min(at_s + delay_s, end_s)) for at_s, delay_s in delays if delay_s > 0]
+    return merge_periods(waits_s, gap_s=THROTTLE_GAP_S_MAX)
+
+
 def _estimate_catch_up_s(history: History, times: RunTimes, returned_s: float) -> float | None:
-    """Extend the backlog's trend to zero, and return that time, counted from Kafka's return."""
     sizes = timed_values(trend_samples(total_backlog(history), times, returned_s))
     if covered_time_s(sizes) < TREND_S_MIN:
         return None

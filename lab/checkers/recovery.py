@@ -1,19 +1,18 @@
 """Judges whether and when the platform recovered, counted from the operator's first action.
 
-The platform has recovered once no `Problem` has been present for `recovery_stable_s`. That means:
+The platform has recovered once every `Requirement` has been met for `recovery_stable_s`. That is:
 the faults are healed, all shed load is back, all nodes are Ready, all pods run, none is
 terminating, and Consul's servers answer. Each step of the cascade (*link*) from the loss of nodes
-on must also be back in its steady range. The runner applies the same conditions to end a run early.
+on must also be back in its steady range. The runner applies the same rule to end a run early.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Literal, NamedTuple
 
 from pydantic import Field
 
 from lab.checkers.actions import ActionResult, action_results
-from lab.checkers.links.link_numbers import KAFKA_LINK
-from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER
+from lab.checkers.links.link_numbers import KAFKA_LINK, is_platform_link
 from lab.checkers.requests import count_failed, requests_of_users
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
@@ -30,24 +29,16 @@ from lab.history.history import History
 RecoveryStatus = Literal["recovered", "not recovered", "unknown"]
 
 
-class Problem(NamedTuple):
-    """Describes what can stand in the way of a recovery, as in "nodes were NotReady".
+class Requirement(NamedTuple):
+    """Holds one requirement for a recovery, and since when it has been met, if it is."""
 
-    A problem that is only a gap in the measurements leaves the recovery unknown.
-    """
-
-    clause: str
-    is_gap: bool = False
-
-
-Conditions = Mapping[Problem, float | None]
-"""Maps each possible problem to the time since which it has been absent, or to None if it lasts."""
+    problem: str  # What is wrong while it is not met, as in "nodes were NotReady".
+    met_since_s: float | None
+    is_gap: bool = False  # The problem is a gap in the measurements, so the recovery is unknown.
 
 
 class _Health(NamedTuple):
-    """Declares a problem that is absent while the values of one series and target are steady."""
-
-    clause: str
+    problem: str
     series: str
     target: str
     is_steady: Callable[[float], bool]
@@ -95,7 +86,6 @@ class Recovery(VerdictPart):
 
     @property
     def has_acted(self) -> bool:
-        """Return whether any action started."""
         return any(action.started_at_s is not None for action in self.actions)
 
 
@@ -106,7 +96,8 @@ def judge_recovery(
     lost_lines: int | None,
 ) -> Recovery | None:
     """Return the recovery if the run has a runbook, waited for actions by hand, or ended early."""
-    if history.experiment.runbook or history.experiment.hold or _ended_early(history):
+    waited_for_operator = history.experiment.hold
+    if history.experiment.runbook or waited_for_operator or _ended_by_recovery(history):
         return measure_recovery(history, links, requests, lost_lines)
     return None
 
@@ -123,23 +114,19 @@ def measure_recovery(
     if times is None:
         return None
 
-    fired = [link for link in links if link.status == "fired"]
-    actions = action_results(history, fired_links=[link.link for link in fired])
+    # The actions are read from the whole history, because an effect can be measured late.
+    fired = [result for result in links if result.status == "fired"]
+    actions = action_results(history, fired_links=[result.link for result in fired])
     starts_s = [action.started_at_s for action in actions if action.started_at_s is not None]
     from_s = min(starts_s, default=times.from_release_s)
 
-    conditions = all_conditions(judged_history, times, links)
+    requirements = platform_requirements(judged_history, times) + link_requirements(links)
     stable_s = history.experiment.recovery_stable_s
-    recovered_s = recovered_at_s(conditions, times.end_s, stable_s)
-    status, reason = _status_and_reason(conditions, links, times.end_s, stable_s)
+    recovered_s = recovered_at_s(requirements, times.end_s, stable_s)
+    status, reason = _status_and_reason(requirements, links, times.end_s, stable_s)
 
     until_s = times.end_s if recovered_s is None else recovered_s
     user_requests = requests_of_users(requests or (), (from_s, until_s))
-    link_recoveries = [
-        LinkRecovery(link=link.link, title=link.title, after_s=_lag_s(from_s, link.recovered_at_s))
-        for link in fired
-        if link.link not in (KAFKA_LINK, METASTABLE_LINK)
-    ]
     return Recovery(
         status=status,
         reason=reason,
@@ -147,8 +134,8 @@ def measure_recovery(
         after_s=_lag_s(from_s, recovered_s),
         watched_s=round(max(0.0, times.end_s - from_s), 1),
         stable_s=stable_s,
-        ended_early=_ended_early(history),
-        links=link_recoveries,
+        ended_early=_ended_by_recovery(history),
+        links=list(_link_recoveries(fired, from_s)),
         actions=actions,
         requests=None if requests is None else len(user_requests),
         requests_failed=None if requests is None else count_failed(user_requests),
@@ -160,87 +147,105 @@ def _lag_s(from_s: float, at_s: float | None) -> float | None:
     return None if at_s is None else round(max(0.0, at_s - from_s), 1)
 
 
-def _status_and_reason(
-    conditions: Conditions, links: Sequence[LinkResult], end_s: float, stable_s: float
-) -> tuple[RecoveryStatus, str]:
-    lasting = [problem for problem, since_s in conditions.items() if since_s is None]
-    if lasting:
-        clauses = join_with_and([problem.clause for problem in lasting])
-        if all(problem.is_gap for problem in lasting):
-            return "unknown", f"at the end, {clauses}"
-        return "not recovered", f"at the end, {clauses}"
+def _link_recoveries(fired: Sequence[LinkResult], from_s: float) -> Iterator[LinkRecovery]:
+    for result in fired:
+        # Kafka's outage is the fault itself, and the metastable link only sums up the others.
+        if result.link not in (KAFKA_LINK, METASTABLE_LINK):
+            after_s = _lag_s(from_s, result.recovered_at_s)
+            yield LinkRecovery(link=result.link, title=result.title, after_s=after_s)
 
-    steady_s = end_s - max(since_s or 0.0 for since_s in conditions.values())
+
+def _status_and_reason(
+    requirements: Sequence[Requirement], links: Sequence[LinkResult], end_s: float, stable_s: float
+) -> tuple[RecoveryStatus, str]:
+    steady_since_s = _all_met_since_s(requirements)
+    if steady_since_s is None:
+        unmet = [requirement for requirement in requirements if requirement.met_since_s is None]
+        problems = join_with_and([requirement.problem for requirement in unmet])
+        if all(requirement.is_gap for requirement in unmet):
+            return "unknown", f"at the end, {problems}"
+        return "not recovered", f"at the end, {problems}"
+
+    steady_s = end_s - steady_since_s
     if steady_s < stable_s:
         reason = f"it was steady at full load only for the last {steady_s:.0f} s"
         return "unknown", f"{reason}, and {stable_s:g} s are needed"
 
     reason = f"it stayed steady at full load for {steady_s:.0f} s"
-    platform = [link for link in links if link.link in LINKS_THAT_MUST_RECOVER]
-    unknown = [f"link {link.link}" for link in platform if link.status == "unknown"]
+    platform = [result for result in links if is_platform_link(result.link)]
+    unknown = [f"link {result.link}" for result in platform if result.status == "unknown"]
     if unknown:
         reason += f", but {join_with_and(unknown)} could not be judged"
     return "recovered", reason
 
 
-def recovered_at_s(conditions: Conditions, end_s: float, stable_s: float) -> float | None:
-    """Return since when all problems have been absent, if that has lasted for `stable_s`."""
-    since_s = latest_time_s(list(conditions.values()))
+def recovered_at_s(
+    requirements: Sequence[Requirement], end_s: float, stable_s: float
+) -> float | None:
+    """Return since when all requirements have been met, if that has lasted for `stable_s`."""
+    since_s = _all_met_since_s(requirements)
     return since_s if since_s is not None and end_s - since_s >= stable_s else None
 
 
-def all_conditions(
-    history: History, times: RunTimes, links: Sequence[LinkResult]
-) -> dict[Problem, float | None]:
-    """Return the conditions of both the platform and the links."""
-    return {**platform_conditions(history, times), **link_conditions(links)}
+def _all_met_since_s(requirements: Sequence[Requirement]) -> float | None:
+    return latest_time_s([requirement.met_since_s for requirement in requirements])
 
 
-def platform_conditions(history: History, times: RunTimes) -> Conditions:
-    """Return the conditions that are quick to check, because they need no results of links."""
+def platform_requirements(history: History, times: RunTimes) -> list[Requirement]:
+    """Return the requirements that are quick to check, because they need no results of links."""
+    # The recovery phase begins when no more faults are planned.
     faults_over_s = times.from_release_s if history.phase_span_s("recovery") else None
-    conditions = {Problem("the faults were not over"): faults_over_s}
-
-    for check in _health_checks(history.experiment.workload.pods):
-        samples = history.samples(check.series, check.target)
-        if history.should_have(check.series) and describe_gaps_at_end(history, times, check.series):
-            conditions[Problem(f"{check.series} was not measured", is_gap=True)] = None
-        elif samples:
-            later = samples_after_steady(samples, times)
-            steady_tail = trailing_samples(later, times.steady_end_s, check.is_steady)
-            conditions[Problem(check.clause)] = steady_tail[0].at_s if steady_tail else None
-
-    for action in action_results(history):
-        action_class = OPERATOR_ACTIONS.get(action.action)
-        sheds_load = action_class is not None and issubclass(action_class, LoadShedding)
-        if sheds_load and action.started_at_s is not None:
-            conditions[Problem(f"{action.action} was still in place")] = action.ended_at_s
-    return conditions
-
-
-def _health_checks(pods: int) -> list[_Health]:
     return [
+        Requirement("the faults were not over", faults_over_s),
+        *_health_requirements(history, times),
+        *_full_load_requirements(history),
+    ]
+
+
+def _health_requirements(history: History, times: RunTimes) -> Iterator[Requirement]:
+    """Yield a requirement for each health series, except those that the run does not probe."""
+    pods = history.experiment.workload.pods
+    health_series = [
         _Health("nodes were NotReady", "nodes_not_ready", "cluster", lambda count: count == 0),
         _Health("pods were missing", "pods_running", "lab", lambda count: count >= pods),
         _Health("pods were terminating", "pods_terminating", "lab", lambda count: count == 0),
         # Any latency is steady, because a read without an answer has no value.
         _Health("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
     ]
+    for problem, series, target, is_steady in health_series:
+        if history.should_have(series) and describe_gaps_at_end(history, times, series):
+            yield Requirement(f"{series} was not measured", met_since_s=None, is_gap=True)
+        elif samples := history.samples(series, target):
+            later = samples_after_steady(samples, times)
+            steady_tail = trailing_samples(later, times.steady_end_s, is_steady)
+            yield Requirement(problem, steady_tail[0].at_s if steady_tail else None)
 
 
-def link_conditions(links: Sequence[LinkResult]) -> Conditions:
-    """Return a condition for each platform link that has fired, or was not measured at the end."""
-    conditions: dict[Problem, float | None] = {}
-    for link in links:
-        if link.link not in LINKS_THAT_MUST_RECOVER:
+def _full_load_requirements(history: History) -> list[Requirement]:
+    """Require that each action that shed load was undone. Of repeated ones, the last counts."""
+    ended_at_s = {}
+    for result in action_results(history):
+        action_class = OPERATOR_ACTIONS.get(result.action)
+        sheds_load = action_class is not None and issubclass(action_class, LoadShedding)
+        if sheds_load and result.started_at_s is not None:
+            ended_at_s[result.action] = result.ended_at_s
+    return [Requirement(f"{name} was still in place", at_s) for name, at_s in ended_at_s.items()]
+
+
+def link_requirements(links: Sequence[LinkResult]) -> list[Requirement]:
+    """Require a recovery of each platform link that fired, or was not measured at the end."""
+    requirements = []
+    for result in links:
+        if not is_platform_link(result.link):
             continue
 
-        name = f"link {link.link} ({link.title})"
-        if UNSEEN_AT_END in link.evidence:
-            conditions[Problem(f"{name} was not measured", is_gap=True)] = None
-        elif link.status == "fired":
-            conditions[Problem(f"{name} was out of its steady range")] = link.recovered_at_s
-    return conditions
+        name = f"link {result.link} ({result.title})"
+        if UNSEEN_AT_END in result.evidence:
+            requirements.append(Requirement(f"{name} was not measured", None, is_gap=True))
+        elif result.status == "fired":
+            problem = f"{name} was out of its steady range"
+            requirements.append(Requirement(problem, result.recovered_at_s))
+    return requirements
 
 
 def events_until_early_end(history: History) -> History:
@@ -256,7 +261,7 @@ def events_until_early_end(history: History) -> History:
     return History([event for event in history.events if event.seq <= last_seq])
 
 
-def _ended_early(history: History) -> bool:
+def _ended_by_recovery(history: History) -> bool:
     return history.first_event("recovery", state="ended early") is not None
 
 

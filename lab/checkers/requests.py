@@ -2,8 +2,8 @@
 
 The figures come from the raw requests, because the load generator rounds its own percentiles. The
 *users' requests* are all page requests, without those that only make the app write a burst of
-logs. All figures, SLOs and exports count these. A request that fails or gets no answer counts with
-the time-out.
+logs. Only the totals and the figures by profile include that burst. The latency of a request that
+fails or gets no answer is the time-out.
 """
 
 from collections.abc import Iterator, Sequence
@@ -98,9 +98,9 @@ def count_failed(requests: Sequence[LoadRequest]) -> int:
 def phase_period_s(history: History, times: RunTimes, phase: str) -> Period | None:
     """Return the period of one of the `PHASES`, or None if that phase never began."""
     if phase == "steady":
-        return times.settled_s, times.steady_end_s  # It counts only once the load has settled.
+        return times.steady_period_s  # It counts only once the load has settled.
     if phase == "after_steady":
-        return times.steady_end_s, times.end_s
+        return times.judged_s
     return history.phase_span_s(phase)
 
 

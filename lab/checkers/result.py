@@ -69,11 +69,21 @@ class LinkResult(VerdictPart):
         "null if it did not recover before the run ended",
     )
     reason: str = Field(description="reason for the status, in one sentence")
+    # Besides the link's own figures, this can have `DOUBTED` and the keys of the properties below.
     evidence: dict[str, Any] = Field(default_factory=dict)
 
     @property
+    def causing_faults(self) -> Sequence[str]:
+        """Return the names of the faults that fired the link directly, without an earlier link."""
+        return self.evidence.get("faults") or ()
+
+    @property
+    def ranked_causes(self) -> Sequence[int] | None:
+        """Return the links that could have caused this one, the likeliest first, if known."""
+        return self.evidence.get("explained_by")
+
+    @property
     def is_doubted(self) -> bool:
-        """Return whether the link is unknown because a doubt could explain its result."""
         return DOUBTED in self.evidence
 
     def as_doubted(self, reason: str) -> Self:
@@ -90,7 +100,6 @@ class LinkResult(VerdictPart):
         return self.model_copy(update={**changes, "evidence": {**self.evidence, DOUBTED: measured}})
 
     def as_measured(self) -> Self:
-        """Return the result as it was before any doubt."""
         evidence = dict(self.evidence)
         measured = evidence.pop(DOUBTED, {})
         return self.model_copy(update={**measured, "evidence": evidence})
@@ -111,7 +120,7 @@ def _title_and_reason(result: LinkResult, _: RunTimes) -> str:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Link:
-    """Declares one link of the cascade: its names, how it is judged, and how it is reported."""
+    """Declares one link of the cascade. `links/broker_away.py` has the simplest example."""
 
     # What the link is called
     number: int
@@ -124,7 +133,7 @@ class Link:
 
     # How it is judged
     check: Callable[[History, RunTimes], LinkResult] | None
-    """Only the metastable link has no check, because it is judged from the other links' results."""
+    """Only link 10, "does not calm down", has none. It is judged from the other links' results."""
     causes: Collection[int]
     """The numbers of the links that can cause this one."""
     needs_probe_for: str | None = None
@@ -138,15 +147,14 @@ class Link:
 
     # How a fired link is reported
     shown_by: Collection[str] = ()
-    """The series or kinds of events from which `lab why` quotes an event as proof."""
+    """The series or kinds of events from which the command `lab why` quotes an event as proof."""
     shown_if: Mapping[str, SampleTest] = field(default_factory=dict)
-    """More series for `lab why`, each with a test by which it prefers the bad samples."""
+    """More series for `lab why`, each with a test for the samples that are worth quoting."""
     describe: Callable[[LinkResult, RunTimes], str] | None = _title_and_reason
     """Returns the link's clause in a run's summary. None leaves the link out of these clauses, as
     for Kafka's outage, with which the summary begins anyway."""
 
     def result(self, status: Status, reason: str, **fields: Any) -> LinkResult:
-        """Return a result with the link's title, measure and unit, and any further fields."""
         return LinkResult(
             link=self.number,
             title=self.title,
@@ -158,7 +166,7 @@ class Link:
         )
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)
 class Measurement:
     """Holds the figures that a link reports whatever its status is, and makes a result of them.
 
@@ -169,6 +177,10 @@ class Measurement:
     steady: SteadyRange
     peak: float | None
     evidence: dict[str, Any]
+
+    def rank_causes(self, links: Iterable[int]) -> None:
+        """Record the links that could have caused this one, the likeliest first."""
+        self.evidence["explained_by"] = list(dict.fromkeys(links))
 
     def fired(self, reason: str, fired_at_s: float, recovered_at_s: float | None) -> LinkResult:
         return self._result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=recovered_at_s)

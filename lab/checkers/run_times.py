@@ -1,8 +1,11 @@
 """Reads from a run's history when its phases began and ended.
 
-A run begins with a steady phase, which shows what is normal. Then a fault causes an outage. When
-the fault is healed (*released*), a flood of delayed logs follows, and then the recovery. The
-checkers *judge* the time from the end of the steady phase to the end of the recovery phase.
+    phase:  | steady           | outage       | flood        | recovery     | heal
+    time:   begin_s  settled_s steady_end_s   release_s      flood_end_s    end_s
+
+The steady phase shows what is normal. Then a fault causes an outage, until it is healed at the
+*release*. A flood of delayed logs follows. The phase that is called "heal" is only the final
+clean-up. The checkers *judge* the time from `steady_end_s` to `end_s`.
 """
 
 from dataclasses import dataclass
@@ -19,37 +22,28 @@ host, the load generator needs 12 s until its first request."""
 
 @dataclass(frozen=True, slots=True)
 class RunTimes:
-    """Holds the main moments of a run, in seconds since its history was opened.
-
-    Args:
-        begin_s: the start of the steady phase.
-        settled_s: the load has settled and the nodes have their CPU limits. The steady range
-            begins here.
-        steady_end_s: the end of the steady phase. Earlier events are not judged.
-        release_s: the heal of the last fault, if there was one.
-        flood_end_s: the planned end of the flood phase, if there was one.
-            `log_flood.flood_period_s` has the measured end.
-        end_s: the end of the recovery phase. Later events are not judged.
-    """
+    """Holds the main moments of a run, in seconds since its history was opened."""
 
     begin_s: float
-    settled_s: float
+    settled_s: float  # The load has settled, and the nodes have their CPU limits.
     steady_end_s: float
-    release_s: float | None
-    flood_end_s: float | None
+    release_s: float | None  # It is None if no fault was healed.
+    flood_end_s: float | None  # It is the planned end, and None without a flood phase or a burst.
     end_s: float
 
     @classmethod
     def from_history(cls, history: History) -> Self | None:
         """Read the times of a run, or return None if it has no complete steady phase."""
-        steady_s = history.phase_span_s("steady")
-        if steady_s is None or history.first_event("phase", phase="steady", state="end") is None:
+        steady = history.phase_span_s("steady")
+        if steady is None or history.first_event("phase", phase="steady", state="end") is None:
             return None
 
-        begin_s, steady_end_s = steady_s
+        begin_s, steady_end_s = steady
+        warmed_up_s = settled_at_s(begin_s, steady_end_s)
+        limits_set_s = history.sized_at_s(steady_end_s)
         return cls(
             begin_s=begin_s,
-            settled_s=max(settled_at_s(begin_s, steady_end_s), history.sized_at_s(steady_end_s)),
+            settled_s=max(warmed_up_s, limits_set_s),
             steady_end_s=steady_end_s,
             release_s=_last_heal_s(history),
             flood_end_s=_flood_end_s(history),
@@ -63,21 +57,26 @@ class RunTimes:
         return cls(end_s, end_s, end_s, release_s=None, flood_end_s=None, end_s=end_s)
 
     @property
+    def has_healed_fault(self) -> bool:
+        return self.release_s is not None
+
+    @property
     def from_release_s(self) -> float:
-        """Return the release, or the end of the steady phase if there was no fault."""
+        """Return the moment of the release, or that of the steady phase's end without a fault."""
         return self.steady_end_s if self.release_s is None else self.release_s
 
     @property
+    def steady_period_s(self) -> Period:
+        return self.settled_s, self.steady_end_s
+
+    @property
     def judged_s(self) -> Period:
-        """Return the period from the end of the steady phase to the end of the run."""
         return self.steady_end_s, self.end_s
 
     def is_judged(self, at_s: float) -> bool:
-        """Return whether a moment lies between the end of the steady phase and that of the run."""
         return self.steady_end_s <= at_s <= self.end_s
 
     def judged_events(self, history: History, kind: str) -> list[Event]:
-        """Return the events of one kind that happened in the judged time."""
         return [event for event in history.events_of(kind) if self.is_judged(event.at_s)]
 
     def firing_time_s(self, onset_s: float) -> float:
@@ -91,19 +90,19 @@ def settled_at_s(begin_s: float, end_s: float) -> float:
 
 
 def _last_heal_s(history: History) -> float | None:
-    """Return when the runner began its last release step, or else when the last fault healed."""
+    """Return when the last release step began. Without such steps, the faults' events tell."""
     releases = [step for step in history.events_of("step") if step.get("step") == "release"]
-    releases_s = [step.at_s for step in releases if step.get("state") != "end"]
-    if releases_s:
-        return max(releases_s)
+    begins_s = [step.at_s for step in releases if step.get("state") != "end"]
+    if begins_s:
+        return max(begins_s)
 
     healed = [fault for fault in history.faults if "healed" in fault.changes]
     return max((fault.healed_s for fault in healed if not fault.is_remedy), default=None)
 
 
 def _flood_end_s(history: History) -> float | None:
-    if flood_s := history.phase_span_s("flood"):
-        begin_s, end_s = flood_s
+    if flood := history.phase_span_s("flood"):
+        begin_s, end_s = flood
         if end_s > begin_s:
             return end_s
 
@@ -114,10 +113,10 @@ def _flood_end_s(history: History) -> float | None:
 
 def _judged_until_s(history: History) -> float:
     """Return the start of the final clean-up, or else the end of the recovery or of the history."""
-    if heal_s := history.phase_span_s("heal"):
-        begin_s, _ = heal_s
+    if clean_up := history.phase_span_s("heal"):
+        begin_s, _ = clean_up
         return begin_s
-    if recovery_s := history.phase_span_s("recovery"):
-        _, end_s = recovery_s
+    if recovery := history.phase_span_s("recovery"):
+        _, end_s = recovery
         return end_s
     return history.end_s

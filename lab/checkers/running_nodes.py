@@ -10,7 +10,7 @@ from lab.history.history import History, Sample
 from lab.history.planned_losses import PlannedLoss, find_node_stops
 
 LEASE_S = 8.0
-"""The lease duration in kind-config.yaml. Kubelets renew after a quarter of it, so every 2 s."""
+"""A kubelet's heartbeat is the renewal of a lease, which lasts this long (see kind-config.yaml)."""
 
 
 def samples_of_running_nodes(history: History, series: str) -> Series:
@@ -29,8 +29,9 @@ def _is_of_stopped_node(sample: Sample, stop: PlannedLoss) -> bool:
     if sample.target not in stop.nodes:
         return False
 
+    # A stop is excused until shortly after its heal. If it was long enough to make all its nodes
+    # NotReady, they also get the time of one lease after they are Ready again, to renew it.
     end_s = stop.excused_until_s
     if not stop.survivors:
-        # No stopped node stayed Ready. After their return, they get one lease duration to settle.
         end_s = max(end_s, stop.ready_s + LEASE_S)
     return stop.fault.opened_s <= sample.at_s < end_s

@@ -1,8 +1,11 @@
 """Selects samples, and computes percentiles, ranges, durations and recoveries from them.
 
 A *sample* is one value of a probe, and its *target* is what was measured, such as a node. A sample
-without a value is *missing*. It stays missing here, and never counts as zero or as healthy. The
-*steady phase* is the time before the first fault, and shows what is normal.
+without a value is *missing*, and stays so unless a function says otherwise. The *steady phase* is
+the time before the first fault, and shows what is normal.
+
+The sample of a *request* has its latency. Without a value, the request was skipped (not `asked`),
+or it *failed*: it either `timed_out` or got an error.
 """
 
 import math
@@ -85,13 +88,14 @@ def combined_samples(history: History, name: str) -> list[Sample]:
         latest_by_target |= {sample.target: sample for sample in samples}
         values = present_values(latest_by_target.values())
 
-        value = None
-        if is_sum and len(values) == target_count:
-            value = sum(values)
-        elif not is_sum and len(latest_by_target) == target_count:
-            value = max(values, default=None)
-        # The reason applies only if the value is None.
-        combined.append(Sample(at_s, value, reason="a target is missing"))
+        all_have_values = len(values) == target_count
+        all_were_sampled = len(latest_by_target) == target_count
+        if is_sum and all_have_values:
+            combined.append(Sample(at_s, sum(values)))
+        elif not is_sum and all_were_sampled and values:
+            combined.append(Sample(at_s, max(values)))
+        else:
+            combined.append(Sample(at_s, None, reason="a target is missing"))
     return combined
 
 
@@ -262,36 +266,30 @@ def seconds_since_good_value(
 # Finding onsets and recoveries
 
 
-def periods_above(samples: Iterable[Sample], threshold: float, sustained_s: float) -> list[Period]:
-    """Return the periods of at least `sustained_s` in which every value reaches the threshold.
+def streaks_above(samples: Iterable[Sample], threshold: float, sustained_s: float) -> list[Series]:
+    """Return the runs of at least `sustained_s` in which every value reaches the threshold.
 
-    With the values 1, 7, None, 9, 1 at 0 to 4 s and a threshold of 5, the only period is (1, 3).
-    So missing samples do not interrupt a period, and a single sample has the length 0.
+    With the values 1, 7, None, 9, 1 and a threshold of 5, the only streak is that of 7 and 9. So
+    missing samples do not interrupt a streak, and a single sample has the length 0.
     """
     present = [sample for sample in samples if sample.value is not None]
+    runs = groupby(present, key=lambda sample: (sample.value or 0) >= threshold)
+    streaks = [list(run) for is_above, run in runs if is_above]
+    return [streak for streak in streaks if streak[-1].at_s - streak[0].at_s >= sustained_s]
 
-    periods = []
-    for is_above, group in groupby(present, key=lambda sample: _reaches(sample, threshold)):
-        times_s = [sample.at_s for sample in group]
-        if is_above and times_s[-1] - times_s[0] >= sustained_s:
-            periods.append((times_s[0], times_s[-1]))
-    return periods
+
+def periods_above(samples: Iterable[Sample], threshold: float, sustained_s: float) -> list[Period]:
+    """Return the times of the first and the last sample of each of the `streaks_above`."""
+    streaks = streaks_above(samples, threshold, sustained_s)
+    return [(streak[0].at_s, streak[-1].at_s) for streak in streaks]
 
 
 def first_crossing(series: Series, threshold: float, sustained_s: float) -> Sample | None:
-    """Return the sample that begins the earliest of the `periods_above` of any one target."""
+    """Return the sample that begins the earliest of the `streaks_above` of any one target."""
     crossings = []
     for samples in by_target(series).values():
-        if periods_s := periods_above(samples, threshold, sustained_s):
-            begin_s, _ = min(periods_s)
-            # Several samples can have the same time, so the value is tested again.
-            above = [sample for sample in samples if _reaches(sample, threshold)]
-            crossings += [sample for sample in above if sample.at_s == begin_s]
+        crossings += [streak[0] for streak in streaks_above(samples, threshold, sustained_s)]
     return min(crossings, key=attrgetter("at_s"), default=None)
-
-
-def _reaches(sample: Sample, threshold: float) -> bool:
-    return sample.value is not None and sample.value >= threshold
 
 
 def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> float | None:
@@ -308,6 +306,5 @@ def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> floa
 
 def latest_time_s(moments_s: Sequence[float | None]) -> float | None:
     """Return the latest moment, where None means "never". Without any moments, return None."""
-    if None in moments_s:
-        return None
-    return max((at_s for at_s in moments_s if at_s is not None), default=None)
+    known_s = [at_s for at_s in moments_s if at_s is not None]
+    return max(known_s, default=None) if len(known_s) == len(moments_s) else None

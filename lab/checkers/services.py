@@ -37,7 +37,6 @@ def service_warnings(run: MeasuredRun) -> list[str]:
 
 
 def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
-    """Yield one sentence for each service and way of exiting."""
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
     for event in _unplanned_exits(history):
         exits[event["service"], _describe_exit(event)].append(event)
@@ -54,11 +53,11 @@ def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
 
 def _unplanned_exits(history: History) -> Iterator[Event]:
     """Yield the exits of containers. Each kill of Consul's leader excuses one exit of a server."""
-    kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
+    unmatched_kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
     for event in history.events_of("service_exit"):
         is_consul_error = event["service"].startswith("consul-") and event["reason"] == "Error"
-        if is_consul_error and kills_s and kills_s[0] <= event.at_s:
-            kills_s.pop(0)
+        if is_consul_error and unmatched_kills_s and unmatched_kills_s[0] <= event.at_s:
+            unmatched_kills_s.pop(0)
         else:
             yield event
 
@@ -72,14 +71,14 @@ def _describe_exit(event: Event) -> str:
 
 
 def _kubelet_exits(history: History) -> Iterator[str]:
-    # Without a steady phase, the logs cover the preparation, which may start kubelets.
+    # Before the steady phase, the lab itself may start kubelets while it prepares the cluster.
     if not history.first_event("phase", phase="steady"):
         return
 
     stopped_nodes = [node for stop in find_node_stops(history) for node in stop.nodes]
     planned_restarts = [f"kubelet-{short_node(node)}" for node in stopped_nodes]
 
-    for log_file in history.events_of("log_file"):
+    for log_file in history.events_of("log_file"):  # Only those of kubelets have these counts.
         name = log_file["name"]
         if log_file.get("oom_kills"):
             how = "was OOM-killed"
@@ -116,21 +115,29 @@ def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) ->
 def _lagging_periods_s(
     server_indexes: Series, all_indexes: Sequence[tuple[float, float]]
 ) -> list[Period]:
-    """Return the long periods in which one server kept its index while higher ones appeared."""
     periods_s = []
     for stuck_index, unchanged in groupby(timed_values(server_indexes), key=itemgetter(1)):
         seen_s = [at_s for at_s, _ in unchanged]
         if seen_s[-1] - seen_s[0] < STUCK_S_MIN:
-            continue
+            continue  # This saves the search below for nearly every index.
 
         # Without a leader no index moves, so only the time in which new ones appeared counts.
-        appeared_at_s: dict[float, float] = {}
-        for at_s, index in all_indexes:
-            if index > stuck_index and seen_s[0] <= at_s <= seen_s[-1]:
-                appeared_at_s.setdefault(index, at_s)
-        if appeared_at_s:
-            periods_s.append((min(appeared_at_s.values()), max(appeared_at_s.values())))
-    return [period_s for period_s in periods_s if length_s(period_s) >= STUCK_S_MIN]
+        advances_s = _advances_s(all_indexes, stuck_index, (seen_s[0], seen_s[-1]))
+        if advances_s and advances_s[-1] - advances_s[0] >= STUCK_S_MIN:
+            periods_s.append((advances_s[0], advances_s[-1]))
+    return periods_s
+
+
+def _advances_s(
+    indexes: Sequence[tuple[float, float]], stuck_index: float, period_s: Period
+) -> list[float]:
+    """Return when each higher index first appeared within the period, in order of time."""
+    begin_s, end_s = period_s
+    first_seen_by_index: dict[float, float] = {}
+    for at_s, index in indexes:
+        if index > stuck_index and begin_s <= at_s <= end_s:
+            first_seen_by_index.setdefault(index, at_s)
+    return list(first_seen_by_index.values())
 
 
 def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
@@ -146,7 +153,7 @@ def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> 
     by_config = groupby(comparisons, key=lambda sample: bisect_right(rendered_at_s, sample.at_s))
 
     periods_s = []
-    for _, config_comparisons in by_config:  # A value of 1 means that the config differs.
+    for _, config_comparisons in by_config:  # A sample is 1 if the config differs, and else 0.
         periods_s += periods_above(config_comparisons, threshold=1, sustained_s=STUCK_S_MIN)
     if periods_s:
         yield (

@@ -1,15 +1,17 @@
 """Accounts for the log lines of a run: what each shipper lost, and what the outage cost it.
 
-A *shipper* sends the pods' logs to Kafka. At the end of a run, the lab counts where the lines went,
-and writes an `accounting` event. That event has the totals, and a *row* of counts for each shipper
-that it measured. A line is *lost* if it can no longer arrive, and is part of the *backlog* if it is
-still waiting.
+A *shipper* sends the pods' logs to Kafka. At the end of a run, an `accounting` event says where the
+lines went, in total and in one `_Row` for each measured shipper:
+
+    written = delivered + filtered + backlog + lost
+    lost = dropped (skipped by the shipper) + gone_with_pod + unaccounted (missing in Kafka)
+
+The *backlog* is still waiting, and *filtered* lines are left out on purpose.
 """
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from operator import not_
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, NotRequired, TypedDict
 
 from pydantic import Field
 
@@ -34,10 +36,24 @@ NORMAL_LAG_S = 2.0
 PROGRESS_WINDOW_S = 60.0
 """Unless its row says otherwise, a shipper is stuck if its backlog did not shrink in this time."""
 
-Counts = Mapping[str, Any]
-"""The fields of an `accounting` event, or one of its rows."""
 MissingPeriod = tuple[float, float, float]
 """When lines that are now missing were written: begin, end, and the share that is missing."""
+
+
+class _Row(TypedDict):
+    """Holds one shipper's counts of lines. Older histories lack the optional keys."""
+
+    shipper: str
+    written: int
+    delivered: int
+    duplicates: int
+    backlog: int
+    dropped: int
+    gone_with_pod: int
+    unaccounted: int
+    missing_periods: list[MissingPeriod]  # These times are seconds before the count.
+    stuck: NotRequired[bool]
+    unsent_at_pod_end: NotRequired[int]  # It is `gone_with_pod` without the skipped lines.
 
 
 class Logs(VerdictPart):
@@ -68,7 +84,9 @@ class ShipperResult(VerdictPart):
     )
     backlog: int = Field(description="lines that were still waiting when the lab stopped counting")
     evicted: int = Field(
-        0, exclude_if=not_, description="part of lost that evicted pods had not sent yet"
+        0,
+        exclude_if=lambda lines: lines == 0,
+        description="part of lost that evicted pods had not sent yet",
     )
     stuck: bool = Field(
         False,
@@ -142,18 +160,25 @@ def shipper_results(history: History, times: RunTimes | None) -> list[ShipperRes
 
 
 def worst_shipper_total(series: str, history: History, times: RunTimes) -> ShipperTotal | None:
-    """Return the worst shipper's time to catch up, lost lines or duplicates, as `series` asks."""
+    """Return the figure of the worst shipper, for an SLO on `series`."""
+    find_worst = {
+        "shipper_catch_up_s": _longest_catch_up,
+        "shipper_lost_lines": _most_lost_lines,
+        "shipper_duplicate_lines": _most_duplicates,
+    }[series]
     results = shipper_results(history, times)
-    if not results:
-        return None
+    return find_worst(results) if results else None
 
-    if series == "shipper_catch_up_s":
-        return _longest_catch_up(results)
-    if series == "shipper_lost_lines":
-        lost = max(result.missing if result.stuck else result.lost for result in results)
-        is_delivering = any(result.backlog and not result.stuck for result in results)
-        return ShipperTotal(lost, is_final=not is_delivering)
 
+def _most_lost_lines(results: Sequence[ShipperResult]) -> ShipperTotal | None:
+    """A stuck shipper's backlog counts as lost. One that still delivers may yet lose more."""
+    lost = max(result.missing if result.stuck else result.lost for result in results)
+    is_delivering = any(result.backlog and not result.stuck for result in results)
+    return ShipperTotal(lost, is_final=not is_delivering)
+
+
+def _most_duplicates(results: Sequence[ShipperResult]) -> ShipperTotal | None:
+    """Any backlog may yet arrive twice."""
     duplicates = max(result.duplicates for result in results)
     return ShipperTotal(duplicates, is_final=not any(result.backlog for result in results))
 
@@ -169,21 +194,21 @@ def _longest_catch_up(results: Sequence[ShipperResult]) -> ShipperTotal | None:
 
 
 def _shipper_result(
-    row: Counts, counted_at_s: float, history: History, times: RunTimes
+    row: _Row, counted_at_s: float, history: History, times: RunTimes
 ) -> ShipperResult:
     name = row["shipper"]
     cores = history.samples("shipper_cpu_cores", name)
 
-    # A row gives its periods in seconds before the count.
     missing_periods = [
         (round(counted_at_s - begin_ago_s, 1), round(counted_at_s - end_ago_s, 1), share)
         for begin_ago_s, end_ago_s, share in row["missing_periods"]
     ]
 
-    # Lines that waited in an evicted pod can no longer arrive, so they move from backlog to lost.
-    evicted_backlog = _evicted_backlog(row, history, missing_periods)
+    # Newer rows count the backlog of evicted pods as lost, so older ones are brought into line.
+    is_older_row = "unsent_at_pod_end" not in row
+    if is_older_row and _is_backlog_in_evicted_pods(row, history, missing_periods):
+        row = {**row, "backlog": 0, "gone_with_pod": row["gone_with_pod"] + row["backlog"]}
     had_evictions = any(is_eviction(event) for event in history.events_of("pod"))
-    evicted_lost = row.get("unsent_at_pod_end", row["gone_with_pod"]) if had_evictions else 0
 
     burst_cores = None
     catch_up_s = None
@@ -198,10 +223,10 @@ def _shipper_result(
         shipper=name,
         written=row["written"],
         delivered=row["delivered"],
-        lost=_count_lost(row) + evicted_backlog,
-        backlog=row["backlog"] - evicted_backlog,
-        evicted=evicted_lost + evicted_backlog,
-        stuck=not evicted_backlog and _is_stuck(row, history, times),
+        lost=_count_lost(row),
+        backlog=row["backlog"],
+        evicted=row.get("unsent_at_pod_end", row["gone_with_pod"]) if had_evictions else 0,
+        stuck=_is_stuck(row, history, times),
         filtered=_count_filtered(row),
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
@@ -216,11 +241,11 @@ def _shipper_result(
     )
 
 
-def _count_lost(counts: Counts) -> int:
+def _count_lost(counts: Mapping[str, Any]) -> int:
     return int(counts["dropped"] + counts["gone_with_pod"] + counts["unaccounted"])
 
 
-def _count_filtered(counts: Counts) -> int:
+def _count_filtered(counts: Mapping[str, Any]) -> int:
     """Return the lines that a config drops on purpose. Older histories do not count them."""
     filtered = counts.get("filtered")
     return filtered if isinstance(filtered, int) else 0
@@ -235,27 +260,24 @@ def _cpu_us_per_line(cores: Series, lines: int) -> float | None:
     return round(1e6 * cpu_s / lines, 1) if cpu_s and lines else None
 
 
-def _evicted_backlog(row: Counts, history: History, missing: Sequence[MissingPeriod]) -> int:
-    """Return the row's backlog if it belongs to evicted pods, and so is lost.
-
-    That is so if the shipper is stuck, an evicted pod is still terminating, and all missing lines
-    were written after the first eviction. A row with `unsent_at_pod_end` has already moved them.
-    """
-    if "unsent_at_pod_end" in row or not row.get("stuck") or not missing:
-        return 0
+def _is_backlog_in_evicted_pods(
+    row: _Row, history: History, missing: Sequence[MissingPeriod]
+) -> bool:
+    """Return whether lines stopped arriving after an eviction whose pod is still terminating."""
+    if not row.get("stuck") or not missing:
+        return False
 
     pod_events = list(history.events_of("pod"))
     evicted_at_s = {event["pod"]: event.at_s for event in pod_events if is_eviction(event)}
     deleted = {event["pod"] for event in pod_events if event["change"] == "deleted"}
-    if deleted.issuperset(evicted_at_s):  # No evicted pod is still terminating.
-        return 0
+    if deleted.issuperset(evicted_at_s):
+        return False
 
     first_missing_s, _, _ = missing[0]
-    return int(row["backlog"]) if first_missing_s >= min(evicted_at_s.values()) else 0
+    return first_missing_s >= min(evicted_at_s.values())
 
 
-def _is_stuck(row: Counts, history: History, times: RunTimes) -> bool:
-    """Return whether a shipper has a backlog, and has stopped delivering it."""
+def _is_stuck(row: _Row, history: History, times: RunTimes) -> bool:
     if not row["backlog"]:
         return False
     if "stuck" in row:
@@ -267,11 +289,12 @@ def _is_stuck(row: Counts, history: History, times: RunTimes) -> bool:
     return not lines or lines[-1] >= max(lines)
 
 
-def _catch_up_s(row: Counts, history: History, times: RunTimes, returned_s: float) -> float | None:
+def _catch_up_s(row: _Row, history: History, times: RunTimes, returned_s: float) -> float | None:
     """Return the time from Kafka's return until only the usual lag was still to come."""
     written = steady_values(history.samples("log_written_lines"), times) or [0.0]
     lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
 
+    # The undelivered lines include those that will never come, so the threshold must too.
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
     never_coming = row["dropped"] + row["unaccounted"] + _count_filtered(row)
     normal_lines = never_coming + steady_peak(undelivered, times) + NORMAL_LAG_S * lines_per_s

@@ -1,6 +1,6 @@
 """Finds the periods in which the lab did not see a series, which would otherwise look like calm.
 
-A *gap* is a pause between two usable samples that is much longer than the series' usual interval.
+A *gap* is a pause between two observations that is much longer than the series' usual interval.
 A series is *unseen* in a period if one gap is longer than `UNSEEN_S_MAX`, or if its gaps cover most
 of the period. A *target* is what a sample measures, such as a node.
 
@@ -8,7 +8,8 @@ Each step of the cascade (*link*) is judged from a few series, its *sources*. It
 show no failure.
 """
 
-from collections.abc import Iterable, Sequence
+import math
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import groupby, pairwise
 from operator import attrgetter
 from statistics import median
@@ -25,6 +26,7 @@ from lab.checkers.series import (
     present_values,
     samples_between,
     steady_samples,
+    streaks_above,
 )
 from lab.core.formatting import short_node
 from lab.core.reasons import ReasonCode
@@ -52,47 +54,48 @@ def without_unseen_claims(
     A quiet link becomes unknown if one of its sources was unseen. A link that was not measured at
     the end of the run loses its recovery.
     """
-    sources = _required_sources(link, history)
+    sources = list(_required_sources(link, history))
     if not sources:
         return result
+    main_source = sources[0]
 
-    used_samples: dict[str, Series] = {}  # These replace the history's samples of a source.
+    # A quiet result rests only on the samples that its check did not ignore.
+    main_samples: Series = history.samples(main_source)
     if result.status == "quiet":
         if link.used_samples:
-            used_samples[link.sources[0]] = link.used_samples(history)
-        if gap := _describe_first_gap(history, times, sources, used_samples):
-            result = result.model_copy(update={"status": "unknown", "reason": gap})
+            main_samples = link.used_samples(history)
+        if reason := _why_not_quiet(history, times, sources, main_samples):
+            result = result.model_copy(update={"status": "unknown", "reason": reason})
 
-    main_source = sources[0]
-    if gap := describe_gaps_at_end(history, times, main_source, used_samples.get(main_source)):
-        evidence = {**result.evidence, UNSEEN_AT_END: gap}
+    if reason := describe_gaps_at_end(history, times, main_source, main_samples):
+        evidence = {**result.evidence, UNSEEN_AT_END: reason}
         result = result.model_copy(update={"recovered_at_s": None, "evidence": evidence})
     return result
 
 
-def _required_sources(link: Link, history: History) -> list[str]:
-    sources = []
+def _required_sources(link: Link, history: History) -> Iterator[str]:
+    """Yield the link's first source, and the others that the run should have."""
     for series in link.sources:
-        if not history.experiment.workload.logging and Need.LOGGING in find_series(series).needs:
+        needs_kafka = Need.LOGGING in find_series(series).needs
+        if needs_kafka and not history.experiment.workload.logging:
             continue
-        # A run may lack the other sources, but not that of the link's measure.
         if series == link.sources[0] or is_required(history, series):
-            sources.append(series)
-    return sources
+            yield series
 
 
-def _describe_first_gap(
-    history: History, times: RunTimes, sources: Sequence[str], used_samples: dict[str, Series]
+def _why_not_quiet(
+    history: History, times: RunTimes, sources: Sequence[str], main_samples: Series
 ) -> str | None:
     """Name the first source that was unseen as a whole, or else on one of the app nodes."""
     for series in sources:
-        if gap := describe_gaps(history, times, series, times.judged_s, used_samples.get(series)):
-            return gap
+        samples = main_samples if series == sources[0] else history.samples(series)
+        if reason := describe_gaps(history, times, series, times.judged_s, samples):
+            return reason
 
     for series in sources:
-        app_nodes = _app_nodes_of(history, series)
-        if gap := describe_unseen_target(history, times, series, times.judged_s, app_nodes):
-            return gap
+        nodes = _expected_nodes(history, series)
+        if reason := describe_unseen_target(history, times, series, times.judged_s, nodes):
+            return reason
     return None
 
 
@@ -110,18 +113,16 @@ def is_required(history: History, series: str) -> bool:
 def describe_gaps(
     history: History, times: RunTimes, series: str, period_s: Period, samples: Series | None = None
 ) -> str | None:
-    """Return a sentence if the series was unseen in the period.
-
-    Absent samples count like those without a value. If `samples` are given, they replace those of
-    the history.
-    """
+    """Return a sentence if the series was unseen. Any `samples` replace those of the history."""
     if samples is None:
         samples = history.samples(series)
 
-    usable = _usable_samples(history, series, samples)
-    pause_s_max = _pause_s_max(series, steady_samples(usable, times))
-    unseen = _describe_unseen_time(history, times, period_s, usable, pause_s_max)
-    return f"{series} was not measured {unseen}" if unseen else None
+    observations = _observations(history, series, samples)
+    pause_s_max = _pause_s_max(series, steady_samples(observations, times))
+    gaps_s = _find_gaps_s(observations, times, period_s, pause_s_max)
+    if not _is_unseen(period_s, gaps_s):
+        return None
+    return f"{series} was not measured {_format_gaps(history, period_s, gaps_s)}"
 
 
 def describe_gaps_at_end(
@@ -136,69 +137,72 @@ def describe_unseen_target(
     history: History, times: RunTimes, series: str, period_s: Period, targets: Iterable[str]
 ) -> str | None:
     """Apply the rule of `describe_gaps` to each target, whose gaps the other targets would hide."""
-    usable = _usable_samples(history, series, history.samples(series))
-    usable_by_target = by_target(usable)
+    observations = _observations(history, series, history.samples(series))
+    observations_by_target = by_target(observations)
     # A probe that takes its targets in turn has too few samples in the steady phase alone.
-    pause_s_max = _pause_s_max(series, usable)
+    pause_s_max = _pause_s_max(series, observations)
 
     for target in sorted(targets):
-        samples = usable_by_target[target]
-        if not samples:
-            return f"{series} was never measured on {short_node(target)}"
-        if unseen := _describe_unseen_time(history, times, period_s, samples, pause_s_max):
-            return f"{series} was not measured on {short_node(target)} {unseen}"
+        node = short_node(target)
+        if not observations_by_target[target]:
+            return f"{series} was never measured on {node}"
+
+        gaps_s = _find_gaps_s(observations_by_target[target], times, period_s, pause_s_max)
+        if _is_unseen(period_s, gaps_s):
+            return f"{series} was not measured on {node} {_format_gaps(history, period_s, gaps_s)}"
     return None
 
 
 def expected_targets(history: History, series: str) -> set[str]:
     """Return the targets that a series has or should have."""
-    return {*history.targets(series), *_app_nodes_of(history, series)}
+    return {*history.targets(series), *_expected_nodes(history, series)}
 
 
-def _app_nodes_of(history: History, series: str) -> set[str]:
-    """Return all app nodes if the series is one of nodes, and otherwise none."""
-    app_nodes = {node for name in APP_NODE_SERIES for node in history.targets(name)}
-    # A large simulated run has one more target, which stands for all other nodes.
-    app_nodes &= {event["node"] for event in history.events_of("node")}
+def _expected_nodes(history: History, series: str) -> set[str]:
+    """Return the nodes that run the workload, if the series should have samples of each."""
+    # A large simulated run has one more target, which stands for all other nodes and has no events.
+    targets = {target for name in APP_NODE_SERIES for target in history.targets(name)}
+    app_nodes = targets.intersection(event["node"] for event in history.events_of("node"))
 
-    # A sparse series has no samples while all is well, so no node is expected in it.
-    if find_series(series).is_sparse or app_nodes.isdisjoint(history.targets(series)):
-        return set()
-    return app_nodes
+    is_per_node = not app_nodes.isdisjoint(history.targets(series))
+    is_sampled_only_in_trouble = find_series(series).is_sparse
+    return app_nodes if is_per_node and not is_sampled_only_in_trouble else set()
 
 
-def _describe_unseen_time(
-    history: History, times: RunTimes, period_s: Period, usable: Series, pause_s_max: float
-) -> str | None:
-    """Return words such as "for 45 of 300 s, first at 120 s", if the gaps are too long."""
-    seen_s = [sample.at_s for sample in samples_between(usable, times.begin_s, times.end_s)]
+def _find_gaps_s(
+    observations: Series, times: RunTimes, period_s: Period, pause_s_max: float
+) -> list[Period]:
+    seen_s = [sample.at_s for sample in samples_between(observations, times.begin_s, times.end_s)]
     pauses_s = pairwise([times.begin_s, *seen_s, times.end_s])
-    long_s = [(last_s, next_s) for last_s, next_s in pauses_s if next_s - last_s > pause_s_max]
-    gaps_s = clip_periods(long_s, period_s)
-    if not gaps_s:
-        return None
+    return clip_periods([pause for pause in pauses_s if length_s(pause) > pause_s_max], period_s)
 
-    longest_s = max(map(length_s, gaps_s))
+
+def _is_unseen(period_s: Period, gaps_s: Sequence[Period]) -> bool:
+    lengths_s = [length_s(gap_s) for gap_s in gaps_s]
+    if not lengths_s:
+        return False
+    return max(lengths_s) > UNSEEN_S_MAX or sum(lengths_s) > MISSING_SHARE_MAX * length_s(period_s)
+
+
+def _format_gaps(history: History, period_s: Period, gaps_s: Sequence[Period]) -> str:
+    """Return words such as "for 45 of 300 s, first at 120 s"."""
     total_s = sum(map(length_s, gaps_s))
-    if longest_s <= UNSEEN_S_MAX and total_s <= MISSING_SHARE_MAX * length_s(period_s):
-        return None
-
     first_begin_s, _ = gaps_s[0]
     first_s = first_begin_s - history.origin_s
     return f"for {total_s:.0f} of {length_s(period_s):.0f} s, first at {first_s:.0f} s"
 
 
-def _pause_s_max(series: str, usual_samples: Series) -> float:
+def _pause_s_max(series: str, observations: Series) -> float:
     """Return the longest pause between two samples of a target that is not yet a gap."""
     pauses_s = []
-    for samples in by_target(usual_samples).values():
+    for samples in by_target(observations).values():
         pauses_s += [later.at_s - earlier.at_s for earlier, later in pairwise(samples)]
 
     interval_s = max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN
     return GAP_INTERVALS_MIN * interval_s + TIMED_OUT_MS.get(series, 0) / 1000
 
 
-def _usable_samples(history: History, series: str, samples: Series) -> list[Sample]:
+def _observations(history: History, series: str, samples: Series) -> list[Sample]:
     """Return the samples that show that the lab was able to see."""
     definition = find_series(series)
 
@@ -207,35 +211,30 @@ def _usable_samples(history: History, series: str, samples: Series) -> list[Samp
         asked = [sample for sample in samples if sample.asked]
         return [sample for sample in asked if sample.reason_code != ReasonCode.PROBE_FAILED]
 
-    usable = [sample for sample in samples if sample.value is not None]
+    present = [sample for sample in samples if sample.value is not None]
     if WATCHING_PROBES.intersection(definition.probes):
         for begin_s, end_s in stale_periods(history):
-            usable = [sample for sample in usable if not begin_s < sample.at_s <= end_s]
-    return usable
+            present = [sample for sample in present if not begin_s < sample.at_s <= end_s]
+    return present
 
 
 def stale_periods(history: History) -> list[Period]:
-    """Return the periods of over `UNSEEN_S_MAX` in which no lease at all was renewed.
-
-    The lab's watches of Kubernetes are then stale.
-    """
+    """Return when the watches of Kubernetes were stale, as they saw no node renew its lease."""
     # The simulator has only app nodes, which may all starve, and has no watch.
-    if history.is_simulated:
-        return []
-
-    # A lease's gap is its age. If one node's lease was never that old, there is no such period.
-    nodes = history.targets("lease_gap_s")
-    peaks_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in nodes]
-    if min(peaks_s, default=0) <= UNSEEN_S_MAX:
+    if history.is_simulated or _has_always_fresh_lease(history):
         return []
 
     ages_by_time = groupby(lease_gaps(history), key=attrgetter("at_s"))
-    youngest_s = {at_s: min(present_values(ages), default=0) for at_s, ages in ages_by_time}
+    youngest = [Sample(at_s, min(present_values(ages), default=0)) for at_s, ages in ages_by_time]
 
-    periods_s = []
-    for is_stale, group in groupby(youngest_s, key=lambda at_s: youngest_s[at_s] > UNSEEN_S_MAX):
-        if is_stale:
-            stale_at_s = list(group)
-            last_renewal_s = stale_at_s[0] - youngest_s[stale_at_s[0]]
-            periods_s.append((last_renewal_s, stale_at_s[-1]))
-    return periods_s
+    # A period begins with the last renewal, which is as long ago as its first age says.
+    stale_age_s = math.nextafter(UNSEEN_S_MAX, math.inf)
+    streaks = streaks_above(youngest, stale_age_s, sustained_s=0)
+    return [(streak[0].at_s - (streak[0].value or 0), streak[-1].at_s) for streak in streaks]
+
+
+def _has_always_fresh_lease(history: History) -> bool:
+    """Return whether any node's lease never grew old, which is quick to see and the usual case."""
+    nodes = history.targets("lease_gap_s")
+    peak_ages_s = [peak_value(history.samples("lease_gap_s", node)) or 0 for node in nodes]
+    return min(peak_ages_s, default=0) <= UNSEEN_S_MAX

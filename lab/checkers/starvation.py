@@ -9,9 +9,12 @@ The *lease gap* is the time since the kubelet's last heartbeat. A *cap* is the C
 node, which the kernel enforces by throttling. Only the time after the steady phase is searched.
 """
 
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Self
 
+from lab.checkers.conditions import passed_age_at_s
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.periods import Period
 from lab.checkers.run_times import RunTimes
@@ -22,6 +25,7 @@ from lab.checkers.series import (
     periods_above,
     samples_after_steady,
     steady_range,
+    streaks_above,
     with_timeouts_as_values,
 )
 from lab.checkers.system_cpu import cpu_budgets
@@ -35,21 +39,22 @@ MISSED_RENEWAL_GAP_S = LEASE_S / 2
 since a busy API server also delays renewals."""
 
 THROTTLED_RATIO_MIN = 0.8
-"""A node is short of CPU when it is throttled in this share of scheduler periods. An idle node
-briefly reaches 0.4."""
+"""A shortage needs throttling in at least this share of scheduler periods. An idle node briefly
+reaches 0.4."""
 THROTTLED_THRESHOLD_MAX = 0.95
 """The threshold never exceeds this, even if bursts throttle a node in single steady samples."""
 BUSY_CORES_SHARE_MIN = 0.9
 """A node without a cap is short of CPU at this share of its cores. The margin allows for jitter."""
 SHORTAGE_SUSTAINED_S = 4
-"""A shortage must last three samples, which is half of the 12 s grace period. So a node that turns
-NotReady always counts, and starting pods do not."""
+"""A shortage must span three samples, which are 2 s apart. A node needs far longer to turn
+NotReady, so such a node always counts, and starting pods do not."""
 SYMPTOM_LAG_S = 10
-"""A symptom may follow a shortage by this much, since the kubelet needs a lease to catch up."""
+"""A symptom may follow a shortage by this much, which is a little more than a lease of 8 s."""
 
 CRI_SLOWDOWN_FACTOR = 10
+"""A slow call takes this multiple of the steady p99."""
 SLOW_CRI_MS_MIN = 1000
-"""CRI calls take tens of milliseconds, and the kubelet gives up after seconds."""
+"""It also takes this long: calls take tens of ms, and the kubelet gives up after seconds."""
 CRI_SUSTAINED_S = 2
 """Two calls in a row must be slow, because one may take a second while pods start under a cap."""
 CRI_TIMEOUT_MS = TIMED_OUT_MS["cri_latency_ms"]
@@ -80,7 +85,6 @@ class NodeSamples:
         )
 
     def later_cri_calls(self, times: RunTimes) -> list[Sample]:
-        """Return the calls after the steady phase. One that timed out has its time-out."""
         return with_timeouts_as_values(samples_after_steady(self.cri_calls, times), CRI_TIMEOUT_MS)
 
 
@@ -101,20 +105,26 @@ class NodeTrouble:
 
 def find_node_trouble(history: History, times: RunTimes, samples: NodeSamples) -> NodeTrouble:
     """Return the nodes that were starved, and those whose runtime was blocked."""
+    # Only a node without a cap can be saturated, and its entry replaces one without any throttling.
     saturated = _saturated_periods(history, samples.throttling, times)
     shortages = _throttled_periods(samples.throttling, times) | saturated
-    slow_runtime = _slow_runtime_periods(samples, times)
 
-    # A runtime that stalls while all cores are busy is starved, not blocked. So on such a node,
-    # every stall counts as a symptom, also those during a shortage.
-    for node, at_s in _blocked_since(history, times, ignored={}).items():
-        if node in saturated:
-            slow_runtime.setdefault(node, []).append((at_s, at_s + RUNTIME_BLOCKED_S))
-
+    runtime_symptoms = _runtime_symptoms(history, times, samples, uncapped_nodes=saturated.keys())
     return NodeTrouble(
-        starved_since=_starved_since(samples.lease_gaps, shortages, slow_runtime, times),
+        starved_since=_starved_since(samples.lease_gaps, shortages, runtime_symptoms, times),
         blocked_since=_blocked_since(history, times, ignored=shortages),
     )
+
+
+def _runtime_symptoms(
+    history: History, times: RunTimes, samples: NodeSamples, uncapped_nodes: Collection[str]
+) -> PeriodsByNode:
+    """Return when each runtime was slow. Without a cap, one that stalls entirely counts too."""
+    symptoms = _slow_runtime_periods(samples, times)
+    for node, stalled_s in _blocked_since(history, times, ignored={}).items():
+        if node in uncapped_nodes:
+            symptoms.setdefault(node, []).append((stalled_s, stalled_s + RUNTIME_BLOCKED_S))
+    return symptoms
 
 
 def _saturated_periods(history: History, throttling: Series, times: RunTimes) -> PeriodsByNode:
@@ -131,7 +141,7 @@ def _saturated_periods(history: History, throttling: Series, times: RunTimes) ->
 
 
 def _throttled_periods(throttling: Series, times: RunTimes) -> PeriodsByNode:
-    """Return when each capped node was short of CPU."""
+    """Return when each node was throttled far more than usual. A steady 0.7 needs 0.85."""
     periods = {}
     for node, ratios in by_target(throttling).items():
         steady_ratio = _steady_p99(ratios, times)
@@ -144,7 +154,6 @@ def _throttled_periods(throttling: Series, times: RunTimes) -> PeriodsByNode:
 
 
 def _slow_runtime_periods(samples: NodeSamples, times: RunTimes) -> PeriodsByNode:
-    """Return the periods of slow CRI calls. Each starts when its first call turned slow."""
     # The steady range covers all nodes, because each is sampled only every 4 s.
     steady_ms = steady_range(samples.cri_calls, times)
     if steady_ms is None:
@@ -153,50 +162,48 @@ def _slow_runtime_periods(samples: NodeSamples, times: RunTimes) -> PeriodsByNod
 
     periods: PeriodsByNode = {}
     for node, calls in by_target(samples.later_cri_calls(times)).items():
-        slow_call_at: dict[float, Sample] = {}  # Of several calls at one time, the first counts.
-        for call in calls:
-            if (call.value or 0) >= threshold_ms:
-                slow_call_at.setdefault(call.at_s, call)
-
         periods[node] = [
-            (turned_bad_at_s(slow_call_at[begin_s], threshold_ms), end_s)
-            for begin_s, end_s in periods_above(calls, threshold_ms, CRI_SUSTAINED_S)
+            (turned_bad_at_s(slow_calls[0], threshold_ms), slow_calls[-1].at_s)
+            for slow_calls in streaks_above(calls, threshold_ms, CRI_SUSTAINED_S)
         ]
     return periods
 
 
 def _starved_since(
-    gaps: Series, shortages: PeriodsByNode, slow_runtime: PeriodsByNode, times: RunTimes
+    gaps: Series, shortages: PeriodsByNode, runtime_symptoms: PeriodsByNode, times: RunTimes
 ) -> dict[str, float]:
+    """Return when each node's lease expired or, if earlier, it showed a symptom in a shortage."""
     starved_since = {}
     for node, node_gaps in by_target(gaps).items():
-        # An expired lease is enough by itself.
-        onsets_s = [begin_s for begin_s, _ in _overdue_periods(node_gaps, LEASE_S, times)]
-
-        # A missed renewal or a slow runtime counts only during a shortage of CPU, or just after.
+        expiries = _overdue_periods(node_gaps, LEASE_S, times)
         missed_renewals = _overdue_periods(node_gaps, MISSED_RENEWAL_GAP_S, times)
-        for symptom_begin_s, symptom_end_s in missed_renewals + slow_runtime.get(node, []):
-            for begin_s, end_s in shortages.get(node, []):
-                if symptom_begin_s <= end_s + SYMPTOM_LAG_S and symptom_end_s >= begin_s:
-                    onsets_s.append(max(symptom_begin_s, begin_s))
+        symptoms = [*missed_renewals, *runtime_symptoms.get(node, [])]
 
+        onsets_s = [begin_s for begin_s, _ in expiries]
+        onsets_s += _onsets_in_shortages_s(symptoms, shortages.get(node, []))
         if onsets_s:
             starved_since[node] = times.firing_time_s(min(onsets_s))
     return starved_since
 
 
-def _overdue_periods(gaps: Series, gap_s_min: float, times: RunTimes) -> list[Period]:
-    """Return when one node's lease was overdue. Each period starts when the renewal was due."""
-    steady_gap_s = _steady_p99(gaps, times)
-    threshold_s = max(gap_s_min, LEASE_GAP_FACTOR * steady_gap_s)
-    later_gaps = samples_after_steady(gaps, times)
-    gap_s_at = {gap.at_s: gap.value or 0.0 for gap in later_gaps}
+def _onsets_in_shortages_s(
+    symptoms: Sequence[Period], shortages: Sequence[Period]
+) -> Iterator[float]:
+    for symptom_begin_s, symptom_end_s in symptoms:
+        for short_from_s, short_until_s in shortages:
+            if symptom_begin_s <= short_until_s + SYMPTOM_LAG_S and symptom_end_s >= short_from_s:
+                yield max(symptom_begin_s, short_from_s)
 
-    periods = []
-    for begin_s, end_s in periods_above(later_gaps, threshold_s, sustained_s=0):
-        overdue_s = gap_s_at[begin_s] - steady_gap_s
-        periods.append((begin_s - overdue_s, end_s))
-    return periods
+
+def _overdue_periods(gaps: Series, threshold_s_min: float, times: RunTimes) -> list[Period]:
+    """Return when one node's lease was overdue. Each period starts when the renewal was due.
+
+    With a usual gap of 2 s, a gap of 9 s at 100 s has been overdue since 93 s.
+    """
+    usual_s = _steady_p99(gaps, times)
+    threshold_s = max(threshold_s_min, LEASE_GAP_FACTOR * usual_s)
+    streaks = streaks_above(samples_after_steady(gaps, times), threshold_s, sustained_s=0)
+    return [(passed_age_at_s(streak[0], usual_s), streak[-1].at_s) for streak in streaks]
 
 
 def _steady_p99(series: Series, times: RunTimes) -> float:
@@ -227,8 +234,7 @@ def _blocked_since(history: History, times: RunTimes, ignored: PeriodsByNode) ->
 
 def _later_samples_outside(
     ignored: PeriodsByNode, history: History, times: RunTimes, series: str
-) -> dict[str, list[Sample]]:
-    """Return each node's samples, without those within `SYMPTOM_LAG_S` of an ignored period."""
+) -> defaultdict[str, list[Sample]]:
     kept = []
     for sample in samples_after_steady(samples_of_running_nodes(history, series), times):
         is_ignored = any(

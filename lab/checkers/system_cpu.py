@@ -5,16 +5,20 @@ The *system services* are the kubelet, the container runtime, and the node's oth
 they need at rest. It is averaged over the node's grace period, the time after which Kubernetes
 marks a silent node as NotReady. These figures explain why a node starved, but do not decide
 whether it did. An *app node* runs the workload, and a node is *lost* while it is NotReady.
+
+A run on a user's existing cluster also records each node's *budget*: its `cores`, and the
+`kept_cores` that the cgroup weights leave to its system services.
 """
 
 import math
 from collections import defaultdict
 from statistics import fmean
-from typing import Any
+from typing import NamedTuple
 
 from lab.checkers.run_times import RunTimes
 from lab.checkers.running_nodes import samples_of_running_nodes
 from lab.checkers.series import (
+    Series,
     by_target,
     present_values,
     samples_between,
@@ -26,6 +30,15 @@ from lab.history.history import History, Sample
 
 SERIES = "system_services_cpu_cores"
 STEP_S = 4
+"""The chart of the worst share has one point in this time."""
+
+
+class CpuMargin(NamedTuple):
+    """Compares the CPU that a node's services keep under contention with their steady use."""
+
+    node: str
+    kept_cores: float
+    at_rest_cores: float
 
 
 def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
@@ -35,18 +48,16 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     window of that length between the heal of the last fault and the end of the flood of logs.
     """
     window_s = history.experiment.shape.node_grace_period_s
-    first_end_s = times.from_release_s + window_s
-    last_end_s = times.flood_end_s or times.end_s
     lost_at_s = _first_losses_after_heal(history, times)
 
     shares = {}
     for node, samples in _samples_by_app_node(history).items():
         if node in lost_at_s:
-            ends_s = [lost_at_s[node]]
+            window_ends_s = [lost_at_s[node]]
         else:
-            ends_s = [sample.at_s for sample in samples if first_end_s <= sample.at_s <= last_end_s]
+            window_ends_s = _window_ends_in_flood_s(samples, times, window_s)
 
-        windows = (samples_between(samples, end_s - window_s, end_s) for end_s in ends_s)
+        windows = [samples_between(samples, end_s - window_s, end_s) for end_s in window_ends_s]
         means_cores = [fmean(cores) for cores in map(present_values, windows) if cores]
         cores_at_rest = steady_mean(samples, times)
         if means_cores and cores_at_rest:
@@ -54,7 +65,13 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
     return shares
 
 
-def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
+def _window_ends_in_flood_s(samples: Series, times: RunTimes, window_s: float) -> list[float]:
+    first_s = times.from_release_s + window_s
+    last_s = times.flood_end_s or times.end_s
+    return [sample.at_s for sample in samples if first_s <= sample.at_s <= last_s]
+
+
+def worst_share_over_time(history: History, times: RunTimes | None) -> list[Sample]:
     """Return the share of the worst app node over time, with one sample every `STEP_S`.
 
     Without a steady phase, the use in the whole run is the reference.
@@ -70,17 +87,14 @@ def least_cpu_shares(history: History, times: RunTimes | None) -> list[Sample]:
         cores_at_rest = fmean(steady_cores)
         present = [sample for sample in samples if sample.value is not None]
         for window in sliding_windows(present, window_s):
-            step_s = STEP_S * math.ceil(window[-1].at_s / STEP_S)
+            step_s = STEP_S * math.ceil(window[-1].at_s / STEP_S)  # Round up to the next step.
             shares_by_step[step_s].append(fmean(present_values(window)) / cores_at_rest)
 
     return [Sample(at_s, min(shares)) for at_s, shares in sorted(shares_by_step.items())]
 
 
-def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | None:
-    """Find the node of a user's own cluster that protects its system services least.
-
-    The margin is the CPU that they keep under contention, divided by their steady use.
-    """
+def tightest_cpu_margin(history: History, times: RunTimes) -> CpuMargin | None:
+    """Return the node whose budget protects its system services least, if there are budgets."""
     budgets = cpu_budgets(history)
     samples_by_node = by_target(history.samples(SERIES))
 
@@ -90,15 +104,11 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> dict[str, Any] | N
         return None
 
     tightest = min(nodes, key=lambda node: budgets[node]["kept_cores"] / cores_at_rest[node])
-    return {
-        "node": tightest,
-        "kept_cores": budgets[tightest]["kept_cores"],
-        "at_rest_cores": round(cores_at_rest[tightest], 4),
-    }
+    return CpuMargin(tightest, budgets[tightest]["kept_cores"], round(cores_at_rest[tightest], 4))
 
 
 def cpu_budgets(history: History) -> dict[str, dict[str, float]]:
-    """Return each node's `cores` and its services' `kept_cores`. Only a user's cluster has them."""
+    """Return the budgets by node, as in `{"worker": {"cores": 4, "kept_cores": 1.5}}`."""
     settings = history.header.get("settings") or {}
     return settings.get("cpu_left") or {}
 

@@ -3,7 +3,7 @@
 A *time-lapse* shortens a long outage of Kafka. During a short pause of the broker, the pods write
 as many log lines as they usually do in `workload.backlog_s`. The `backlog` events of the history
 mark the begin and the end of that pause. In the *flood* that follows, the pods' sidecars ship these
-lines as fast as the nodes' CPU limits (*caps*) allow.
+lines as fast as the nodes' CPU limits (*caps*) allow. `asked_s` and `written_s` count logs.
 """
 
 from pydantic import Field
@@ -37,7 +37,6 @@ class Backlog(VerdictPart):
         return f"paused for {self.pause_s:.0f} s, with the logs of {long_duration(self.written_s)}"
 
     def describe_flood(self) -> str:
-        """Return a sentence with the real and the planned length of the flood."""
         if self.flood_s is None:
             outcome = "had not ended when the run did"
         else:
@@ -54,7 +53,7 @@ def measure_backlog(history: History) -> Backlog | None:
     if pause_end is None:
         return None
 
-    pause_begin = history.first_event("backlog", state="pause") or pause_end
+    pause_begin = history.first_event("backlog", state="pause") or pause_end  # Events can be lost.
     lines = int(pause_end.get("written") or 0)
     return Backlog(
         pause_s=round(pause_end.at_s - pause_begin.at_s, 1),
@@ -69,7 +68,7 @@ def measure_backlog(history: History) -> Backlog | None:
 def _usual_lines_per_s(history: History) -> float:
     workload = history.experiment.workload
 
-    # The simulator scales the requests, and records the result in its settings.
+    # Only a simulated run has a second workload in its header, scaled to the size of its cluster.
     settings = history.header.get("settings") or {}
     scaled_workload = settings.get("workload", {})
     requests_per_s: float = scaled_workload.get("requests_per_s", workload.requests_per_s)

@@ -17,9 +17,9 @@ from pydantic import Field
 from lab.checkers.blast_radius import BlastRadius
 from lab.checkers.claims import Claims
 from lab.checkers.doubts.run import Answer
+from lab.checkers.lab_cost import LabCost
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.table import LINKS
-from lab.checkers.machine import LabCost
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.periods import Period
 from lab.checkers.pool import Pool
@@ -151,7 +151,6 @@ class Verdict(VerdictPart):
     evidence: Evidence
 
     def to_json(self) -> str:
-        """Return the text of verdict.json."""
         return json.dumps(self.model_dump(mode="json"), indent=2, ensure_ascii=False) + "\n"
 
     @classmethod
@@ -167,16 +166,15 @@ class Verdict(VerdictPart):
     def is_inconclusive(self) -> bool:
         """Return whether the run cannot tell if the platform is as expected, and needs a repeat."""
         if any(limit.status == "broken" for limit in self.limits):
-            return False
+            return False  # A broken limit fails the run, whatever else is unknown.
         return self.verdict == "unknown" or self.expectation_unknown
 
     @property
     def has_missing_lines(self) -> bool:
         """Return whether a shipper lost or kept back lines. Such a run never shows as a success."""
-        return any(result.missing_by_shipper for result in self.shippers)
+        return any(result.missing_by_shipper != 0 for result in self.shippers)
 
     def as_measured(self) -> Self:
-        """Return a copy whose links are as they were before any doubt."""
         return self.model_copy(update={"links": [result.as_measured() for result in self.links]})
 
     def link(self, number: int) -> LinkResult:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from typing import Any, Literal
 
-from lab.checkers.consul_latency import judged_p99
+from lab.checkers.consul_latency import p99_chart
 from lab.checkers.consul_reads import agent_reads, found_no_agent, reads_at_servers
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.log_backlog import total_backlog
@@ -531,12 +531,12 @@ def _gossip_panels(history: History) -> Iterator[Panel]:
 
 
 def _consul_panels(history: History) -> Iterator[Panel]:
-    agent_p99 = judged_p99(agent_reads(history)) if history.first_event("run") else []
+    agent_p99 = p99_chart(agent_reads(history)) if history.first_event("run") else []
     at_agents = _latency_lines(history, "agent_read_ms", "each read", found_no_agent)
     at_agents.append(ChartLine("p99 over 20 s", "ink", agent_p99, windowed=True))
     yield _latency_panel("agents", "Consul at the pods' agents", at_agents, tall=True)
 
-    server_p99 = judged_p99(reads_at_servers(history))
+    server_p99 = p99_chart(reads_at_servers(history))
     at_servers = [
         ChartLine("consistent read", "n1", latencies_ms(history, "consul_read_ms")),
         ChartLine("p99 of the reads over 20 s", "ink", server_p99, windowed=True),

@@ -154,15 +154,15 @@ def judge_so_far(
 
 def _find_recovery_time_s(history: History, times: RunTimes) -> float | None:
     """Return since when the platform and all links have been steady, or None if they are not."""
-    conditions = recovery.platform_conditions(history, times)
+    requirements = recovery.platform_requirements(history, times)
     stable_s = history.experiment.recovery_stable_s
 
     # The links need not be checked while the platform's own conditions rule a recovery out.
-    if recovery.recovered_at_s(conditions, times.end_s, stable_s) is None:
+    if recovery.recovered_at_s(requirements, times.end_s, stable_s) is None:
         return None
 
-    link_conditions = recovery.link_conditions(check_all_links(history, times))
-    return recovery.recovered_at_s({**conditions, **link_conditions}, times.end_s, stable_s)
+    requirements += recovery.link_requirements(check_all_links(history, times))
+    return recovery.recovered_at_s(requirements, times.end_s, stable_s)
 
 
 def main(folder: str) -> None:

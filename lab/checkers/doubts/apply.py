@@ -1,8 +1,11 @@
-"""Raises the doubts of a run, and makes the links and limits that they could explain unknown.
+"""Checks the doubts of a run, and makes the links and limits that they could explain unknown.
 
 A *doubt* is a check for something other than the experiment that could explain the result of a
-*link* (a step of the cascade) or a *limit* (an SLO). What it finds is *raised*, which means that it
-appears in the verdict. A *conditional* doubt is raised only if it explains a result that matters.
+*link* (a step of the cascade, which *fired* or stayed *quiet*) or a *limit* (an SLO). A *raised*
+doubt appears in the verdict.
+
+A *conditional* doubt is raised only if it explains a result that matters. Every other doubt is
+always raised, and forbids the answer "held", which says that the platform stayed healthy.
 """
 
 from collections.abc import Sequence
@@ -28,47 +31,47 @@ class RaisedDoubts:
     rules_out_held: bool
 
 
-def raise_doubts(run: MeasuredRun, crashes: Crashes, *, has_steady_phase: bool) -> RaisedDoubts:
+def check_doubts(run: MeasuredRun, crashes: Crashes) -> RaisedDoubts:
     """Check every doubt, and work out what each finding could explain. Errors go to `crashes`."""
     candidates = []
     for doubt in DOUBTS:
-        if has_steady_phase or not doubt.needs_steady_phase:
+        if run.has_steady_phase or not doubt.needs_steady_phase:
             candidates += [(doubt, finding) for finding in crashes.collect(doubt.find, run)]
     all_findings = [finding for _, finding in candidates]
 
     raised: list[DoubtResult] = []
     for doubt, finding in candidates:
         explained = crashes.attempt(find_explained, finding, all_findings, run)
-        result = _as_result(doubt, finding, explained or Explained(links=[], limits=[]), run)
-        is_needed = _matters(result, run) and not _is_repeated(result, raised)
-        if is_needed or not doubt.is_conditional:
+        if explained is None:  # The search crashed.
+            explained = Explained(links=[], limits=[])
+
+        result = _as_result(doubt, finding, explained, run)
+        if not doubt.is_conditional or (_matters(result, run) and not _is_repeated(result, raised)):
             raised.append(result)
 
     rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
     return RaisedDoubts(raised, rules_out_held)
 
 
-def _matters(doubt: DoubtResult, run: MeasuredRun) -> bool:
-    """Return whether the verdict or the expectation rests on a result that the doubt explains."""
+def _matters(result: DoubtResult, run: MeasuredRun) -> bool:
+    """Return whether a doubt explains a limit, a link that must fire, or one that decides."""
     expected = run.history.experiment.expected
-    if doubt.limits or set(doubt.links).intersection(expected.links):
+    if result.limits or set(result.links).intersection(expected.links):
         return True
 
-    explained = [result for result in run.hypothesis if result.link in doubt.links]
-    if run.answer == "deviated" and expected.verdict == "deviated":
-        # An expected failure does not rest on the links that stayed quiet.
-        return any(result.status == "fired" for result in explained)
-    return bool(explained)
+    deciding = [link for link in run.hypothesis if link.link in result.links]
+    has_failed_as_expected = run.answer == "deviated" and expected.verdict == "deviated"
+    if has_failed_as_expected:  # That answer does not rest on the links that stayed quiet.
+        return any(link.status == "fired" for link in deciding)
+    return bool(deciding)
 
 
-def _is_repeated(doubt: DoubtResult, raised: Sequence[DoubtResult]) -> bool:
-    """Return whether an earlier finding of the same doubt explains all of these links."""
-    # A limit can need the periods of several findings, so none of them is redundant.
-    if doubt.limits:
-        return False
+def _is_repeated(result: DoubtResult, raised: Sequence[DoubtResult]) -> bool:
+    if result.limits:
+        return False  # A limit can need the periods of several findings, so none is redundant.
 
-    links = set(doubt.links)
-    return any(earlier.name == doubt.name and links <= set(earlier.links) for earlier in raised)
+    links = set(result.links)
+    return any(earlier.name == result.name and links <= set(earlier.links) for earlier in raised)
 
 
 def _as_result(
@@ -85,7 +88,7 @@ def _as_result(
 
 
 def _judged_periods_s(scope: Scope | None, run: MeasuredRun) -> list[Period]:
-    """Cut the scope's periods to the time between the steady phase and the end of the run."""
+    """Cut the periods in which a finding applied to the time after the steady phase."""
     if scope is None:
         return []
 
@@ -98,34 +101,38 @@ def _judged_periods_s(scope: Scope | None, run: MeasuredRun) -> list[Period]:
     return periods_s
 
 
-def doubt_links(links: Sequence[LinkResult], doubts: Sequence[DoubtResult]) -> list[LinkResult]:
+def mark_doubted_links(
+    links: Sequence[LinkResult], raised: Sequence[DoubtResult]
+) -> list[LinkResult]:
     """Return the links, with each doubted one made unknown, and removed as another link's cause."""
-    doubted = {link for doubt in doubts for link in doubt.links}
+    doubted = {number for result in raised for number in result.links}
 
-    results = []
-    for result in links:
-        if result.link in doubted:
-            names = [doubt.name for doubt in doubts if result.link in doubt.links]
-            outcome = "it fired" if result.status == "fired" else "it stayed quiet"
-            results.append(result.as_doubted(_describe_doubted(outcome, result.reason, names)))
-        elif result.after in doubted:  # `after` is the link that caused this one.
-            results.append(result.model_copy(update={"after": None, "lag_s": None}))
+    marked = []
+    for link in links:
+        if link.link in doubted:
+            names = [result.name for result in raised if link.link in result.links]
+            outcome = "it fired" if link.status == "fired" else "it stayed quiet"
+            marked.append(link.as_doubted(_describe_doubted(outcome, link.reason, names)))
+        elif link.after in doubted:  # `after` is the link that caused this one.
+            marked.append(link.model_copy(update={"after": None, "lag_s": None}))
         else:
-            results.append(result)
-    return results
+            marked.append(link)
+    return marked
 
 
-def doubt_limits(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -> list[LimitResult]:
+def mark_doubted_limits(
+    limits: Sequence[LimitResult], raised: Sequence[DoubtResult]
+) -> list[LimitResult]:
     """Return the limits, with each doubted one made unknown."""
-    results = []
-    for result in limits:
-        names = [doubt.name for doubt in doubts if result.name in doubt.limits]
+    marked = []
+    for limit in limits:
+        names = [result.name for result in raised if limit.name in result.limits]
         if names:
-            reason = _describe_doubted(f"it was {result.status}", result.reason, names)
-            results.append(result.model_copy(update={"status": "unknown", "reason": reason}))
+            reason = _describe_doubted(f"it was {limit.status}", limit.reason, names)
+            marked.append(limit.model_copy(update={"status": "unknown", "reason": reason}))
         else:
-            results.append(result)
-    return results
+            marked.append(limit)
+    return marked
 
 
 def _describe_doubted(outcome: str, reason: str, doubt_names: Sequence[str]) -> str:

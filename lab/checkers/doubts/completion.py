@@ -1,8 +1,9 @@
 """Checks whether the run finished, and whether its history is whole.
 
 Each function that yields a `Finding` is a *doubt*: a reason not to trust a result. Its docstring is
-its entry in the manual, which says when it is raised and what it could explain. A *quiet* result is
-a pass: a step of the cascade (*link*) that did not happen, or an SLO (*limit*) that was kept.
+its entry in the manual. A finding keeps the run from counting as healthy, and makes the results in
+its scopes unknown. A *pass* is a step of the cascade (*link*) that stayed *quiet*, or an SLO
+(*limit*) that was *kept*.
 """
 
 from collections import defaultdict
@@ -11,18 +12,22 @@ from itertools import pairwise
 from typing import NamedTuple
 
 from lab.checkers.doubts.explained import ONSET_S
-from lab.checkers.doubts.finding import Finding, Scope, since
+from lab.checkers.doubts.finding import ALL_RESULTS, Finding, Scope, since
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.periods import merge_periods
 from lab.checkers.shippers import read_log_accounting
+from lab.checkers.verdict import RunStatus
 from lab.core.reasons import ReasonCode
 from lab.history.history import Event, History
 
+CRASH_GAP_S_MAX = ONSET_S
+"""Crashes this close form one period, since each can explain failures for this long anyway."""
+
 
 class EndStatus(NamedTuple):
-    """Says how a run ended: completed, aborted or interrupted. The reason may be empty."""
+    """Says how a run ended. The reason may be empty."""
 
-    status: str
+    status: RunStatus
     reason: str
 
 
@@ -31,7 +36,7 @@ def read_end_status(history: History) -> EndStatus:
     end = history.last_event("end")
     if end is None or end.get("status") not in {"completed", "aborted", "interrupted"}:
         return EndStatus("interrupted", "the history ends without an end event")
-    return EndStatus(str(end["status"]), str(end.get("reason") or ""))
+    return EndStatus(end["status"], str(end.get("reason") or ""))
 
 
 def unfinished_run(run: MeasuredRun) -> Iterator[Finding]:
@@ -67,7 +72,7 @@ def missing_events(run: MeasuredRun) -> Iterator[Finding]:
             count = run.history.events_missing
             reason = f"{count:,} events are missing from the history: restore the file"
             after_hole = Scope(periods_s=since(earlier.at_s))
-            yield Finding(reason, explains_failures=after_hole, explains_passes=Scope())
+            yield Finding(reason, explains_failures=after_hole, explains_passes=ALL_RESULTS)
             return
 
 
@@ -80,11 +85,11 @@ def crashed_probe(run: MeasuredRun) -> Iterator[Finding]:
     for sample in run.history.events_of("sample"):
         has_crashed = sample["value"] is None and sample.reason_code == ReasonCode.PROBE_FAILED
         if has_crashed and sample.at_s <= run.times.end_s:
-            probe = sample.get("probe", sample["series"])
+            probe = sample.get("probe", sample["series"])  # Not every sample names its probe.
             crashes_by_probe[probe].append(sample)
 
     for probe, crashes in crashes_by_probe.items():
-        periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], gap_s=ONSET_S)
+        periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], CRASH_GAP_S_MAX)
         scope = Scope(periods_s=periods_s, series={crash["series"] for crash in crashes})
         last_error = crashes[-1].get("reason")
         reason = f"the probe {probe} crashed: {last_error}"
@@ -97,8 +102,8 @@ def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
         yield Finding("the steady phase never ended, so there is nothing to compare with")
     if run.history.first_event("sample") is None:
         yield Finding("no samples were taken")
-    has_request_file = run.requests is not None
-    if has_request_file and not run.requests:
+    # An empty file proves that there was no load, whereas a missing one (None) says nothing.
+    if run.requests is not None and not run.requests:
         yield Finding("no user requests were recorded")
 
 
@@ -109,7 +114,7 @@ def unaccounted_lines(run: MeasuredRun) -> Iterator[Finding]:
         yield Finding("the log lines were not accounted for")
         return
 
-    if lines.unaccounted:
+    if lines.unaccounted:  # Kafka acknowledged them but lacks them. They are part of `lost`.
         yield Finding(f"{lines.unaccounted:,} log lines are unaccounted for")
 
     difference = lines.written - lines.delivered - lines.backlog - lines.lost - lines.filtered

@@ -1,17 +1,19 @@
 """Checks whether faults, remedies and an operator's actions did what the experiment planned.
 
 A platform that holds proves nothing if the fault never acted. So the lab measures the effect of
-everything that it injects, and then records it as "witnessed". A *remedy* is a countermeasure.
+everything that it injects, and then records it as "witnessed". A *remedy* is a countermeasure,
+which the history records like a fault. A *runbook* lists the operator's actions.
 
 Each function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
-manual. `Scope()` selects all results, and a *quiet* result is one that showed no failure.
+manual. A finding rules out the answer "held", and makes the results in its scopes unknown. A *pass*
+or *quiet* result showed no failure, such as a step of the cascade (*link*) that did not happen.
 """
 
 from collections import Counter
 from collections.abc import Iterator
 
 from lab.checkers.actions import inconclusive_reasons
-from lab.checkers.doubts.finding import Finding, Scope, since
+from lab.checkers.doubts.finding import ALL_RESULTS, Finding, Scope, since
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.fault_plan import find_shortfalls
 from lab.checkers.links.link_numbers import KAFKA_LINK
@@ -37,7 +39,7 @@ def no_effect(run: MeasuredRun) -> Iterator[Finding]:
 
     for name in sorted(planned_faults - witnessed):
         reason = f"fault {name} had no visible effect, so the quiet links prove nothing"
-        yield Finding(reason, explains_passes=Scope())
+        yield Finding(reason, explains_passes=ALL_RESULTS)
 
     for name in sorted(planned_remedies - witnessed):
         starts_s = [remedy.opened_s for remedy in injections if remedy.name == name]
@@ -48,7 +50,7 @@ def no_effect(run: MeasuredRun) -> Iterator[Finding]:
     for fault in injections:
         if fault.problem:
             reason = f"fault {fault.name} could not measure what it did: {fault.problem}"
-            yield Finding(reason, explains_passes=Scope())
+            yield Finding(reason, explains_passes=ALL_RESULTS)
 
 
 def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
@@ -75,13 +77,13 @@ def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
         f"{join_names(sorted(survivors))} stayed Ready although the fault was to take it down, "
         "so the quiet links prove nothing: lengthen the fault"
     )
-    yield Finding(reason, explains_passes=Scope())
+    yield Finding(reason, explains_passes=ALL_RESULTS)
 
 
 def node_not_back(run: MeasuredRun) -> Iterator[Finding]:
     """A fault's node was not Ready at the end, 10 s or more after the heal."""
     if run.answer != "held":
-        return
+        return  # This doubt has no scope, and so can only rule out that answer.
 
     losses = find_planned_losses(run.history)
     healed_at_s = {node: loss.fault.healed_s for loss in losses for node in loss.nodes}
@@ -121,8 +123,9 @@ def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
     if at_end.get("bytes_per_s") == at_start.get("bytes_per_s"):
         return
 
-    returns_s = [fault.healed_s for fault in run.history.faults_with(Effect.KAFKA_AWAY)]
-    flood_begin_s = min(returns_s, default=run.times.steady_end_s)
+    # The quota slows down the logs that wait for Kafka. It cannot affect the outage itself.
+    kafka_back_at_s = [fault.healed_s for fault in run.history.faults_with(Effect.KAFKA_AWAY)]
+    flood_begin_s = min(kafka_back_at_s, default=run.times.steady_end_s)
     scope = Scope(periods_s=since(flood_begin_s), except_links=(KAFKA_LINK,))
     reason = (
         "Kafka's quota was changed or removed during the run, so this run proves nothing about it"

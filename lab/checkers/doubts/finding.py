@@ -32,26 +32,21 @@ class Scope:
     series: Collection[str] | None = None
 
     def overlaps(self, period_s: Period) -> bool:
-        """Return whether the doubt applied at any time in this period."""
         first_s, last_s = period_s
         return any(begin_s <= last_s and first_s <= end_s for begin_s, end_s in self.periods_s)
 
     def affects_any(self, series: Collection[str]) -> bool:
-        """Return whether the doubt can affect a result that reads these series."""
         return self.series is None or not set(series).isdisjoint(self.series)
+
+
+ALL_RESULTS = Scope()
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Holds one instance of a doubt. Without any scope, it explains no particular result.
+    """Holds one instance of a doubt. Without any scope, it explains no particular result."""
 
-    Args:
-        reason: what happened, and what to try.
-        explains_failures: selects the failures that the doubt could explain, if there are any.
-        explains_passes: selects the passes that the doubt could explain, if there are any.
-    """
-
-    reason: str
+    reason: str  # It says what happened, and what to try.
     _: KW_ONLY
     explains_failures: Scope | None = None
     explains_passes: Scope | None = None

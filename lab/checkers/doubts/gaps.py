@@ -5,6 +5,7 @@ manual. A `Finding` without a `Scope` only rules out the verdict that the platfo
 
 A *link* is one numbered step of the cascade, and the *hypothesis* consists of the links that decide
 the verdict. Links 0 to 2 show Kafka's outage and its load, and later ones a failing *platform*.
+Link 5 is Consul's gossip pool. The manual's 30 s are `UNSEEN_S_MAX`, and its 15 s `WATCHED_S_MIN`.
 """
 
 from collections.abc import Iterator
@@ -17,7 +18,7 @@ from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links import log_flood
 from lab.checkers.links.link_numbers import LINKS_BEFORE_GOSSIP
 from lab.checkers.links.table import LINKS
-from lab.checkers.periods import Period, length_s
+from lab.checkers.periods import Period, length_s, subtract_periods
 from lab.checkers.sight import UNSEEN_S_MAX, describe_gaps, is_required, stale_periods
 from lab.experiments.links import FIRST_PLATFORM_LINK
 from lab.faults.effects import Effect
@@ -89,16 +90,17 @@ def unmeasured_hypothesis(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held":
         return
 
-    experiment = run.history.experiment
     unmeasured = [result for result in run.hypothesis if result.status == "unmeasured"]
-    is_nothing_measured = len(unmeasured) == len(run.hypothesis)
+    if len(unmeasured) < len(run.hypothesis):
+        # Some links were measured, so those that the experiment does not insist on are forgiven.
+        # It names none if all links decide, and cannot probe Consul's links without Consul.
+        experiment = run.history.experiment
+        required = set(experiment.hypothesis_links) - experiment.unmeasured_links
+        unmeasured = [result for result in unmeasured if result.link in required]
 
     for result in unmeasured:
-        is_named = result.link in experiment.hypothesis_links
-        is_measurable = result.link not in experiment.unmeasured_links
-        if is_nothing_measured or (is_named and is_measurable):
-            link = f"link {result.link} ({result.title})"
-            yield Finding(f"{link} is part of the hypothesis, but was not measured")
+        link = f"link {result.link} ({result.title})"
+        yield Finding(f"{link} is part of the hypothesis, but was not measured")
 
 
 def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
@@ -106,7 +108,8 @@ def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held" or not _claims_whole_platform_held(run):
         return
 
-    # If Kafka stops answering again, for example, the nodes are spared a part of the flood.
+    # The platform's links have checked their own series. A gap in those of the load could hide an
+    # easier test, such as a second outage of Kafka that held back a part of the logs.
     load_links = [link for link in LINKS.values() if link.number < FIRST_PLATFORM_LINK]
     load_series = [series for link in load_links for series in link.sources]
 
@@ -116,7 +119,6 @@ def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
 
 
 def _claims_whole_platform_held(run: MeasuredRun) -> bool:
-    """Return whether every measured platform link passed, and is part of the hypothesis."""
     platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
     measured = [result for result in platform if result.status != "unmeasured"]
     return all(result.status == "quiet" and result in run.hypothesis for result in measured)
@@ -126,30 +128,29 @@ def _describe_gap_without_fault(run: MeasuredRun, series: str) -> str | None:
     if not is_required(run.history, series):
         return None
 
+    # A failed request usually counts as an observation. Without a fault, it is a gap.
     answered = [sample for sample in run.history.samples(series) if sample.value is not None]
-    for period_s in _periods_without_fault(run):
+    for period_s in subtract_periods(run.times.judged_s, _fault_periods_s(run)):
         if length_s(period_s) <= UNSEEN_S_MAX:
             continue
-        if gap := describe_gaps(run.history, run.times, series, period_s, answered):
+        if gap := describe_gaps(run.history, run.times, series, period_s, samples=answered):
             return gap
     return None
 
 
-def _periods_without_fault(run: MeasuredRun) -> Iterator[Period]:
-    begin_s = run.times.steady_end_s
-    for fault in run.history.faults:
-        # An update of the pods is normal operation, and does not count as a fault.
-        if Effect.PODS_UPDATED not in fault.effects and run.times.is_judged(fault.injected_s):
-            yield begin_s, fault.injected_s
-            begin_s = max(begin_s, fault.healed_s)
-    yield begin_s, run.times.end_s
+def _fault_periods_s(run: MeasuredRun) -> list[Period]:
+    """Return when faults were active. An update of the pods is normal operation, and no fault."""
+    faults = [fault for fault in run.history.faults if Effect.PODS_UPDATED not in fault.effects]
+    judged = [fault for fault in faults if run.times.is_judged(fault.injected_s)]
+    return [(fault.injected_s, fault.healed_s) for fault in judged]
 
 
 def unseen_backlog(run: MeasuredRun) -> Iterator[Finding]:
     """A large backlog that must not keep growing was watched for under 15 s."""
     experiment = run.history.experiment
     must_not_grow = experiment.workload.logging and not experiment.expected.backlog_may_grow
-    if must_not_grow and log_flood.growth_bytes_per_s(run.links) is None:
+    is_growth_unknown = log_flood.growth_bytes_per_s(run.links) is None
+    if must_not_grow and is_growth_unknown:
         yield Finding(
             "it is unknown whether the backlog keeps growing: "
             "it has too few samples after the last fault; raise recovery_s"

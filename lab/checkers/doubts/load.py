@@ -13,6 +13,7 @@ from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.periods import Period, merge_periods
 from lab.checkers.requests import requests_of_users
+from lab.core.requests import LoadRequest
 from lab.history.history import History
 
 RATE_SHARE_MIN = 0.95
@@ -21,7 +22,7 @@ BEHIND_S_MAX = 5.0
 """The load may fall behind by this much. Chosen: Locust needs up to 3 s to change its profile."""
 SENT_SHARE_MIN = 0.9
 """With a smaller share of the whole run's requests, the platform had an easier test. Chosen: twice
-the tolerance of the nodes' caps."""
+the 5 % by which the nodes' CPU limits may miss their aim."""
 SIMULATED_REQUESTS_PER_S_MAX = 60
 """The simulator records only a sample of a higher rate."""
 PAUSE_MARGIN_INTERVALS = 1.5
@@ -46,8 +47,8 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
     end_s = run.times.end_s
 
     rate_per_s = _asked_rate_per_s(run.history)
-    sent_s = sorted(request.at_s for request in requests_of_users(run.requests, (begin_s, end_s)))
-    periods_s = _short_periods_s([begin_s, *sent_s, end_s], rate_per_s)
+    sent = requests_of_users(run.requests, (begin_s, end_s))
+    periods_s = _short_periods_s(sent, (begin_s, end_s), rate_per_s)
     if not periods_s:
         return
 
@@ -56,13 +57,12 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
     when = IncidentClock.from_history(run.history).describe(first_short_s)
     reason = (
         f"the load fell short, first at {when}: "
-        f"the users sent {len(sent_s):,} of {asked:,} requests; "
+        f"the users sent {len(sent):,} of {asked:,} requests; "
         "read locust.log in the run's folder, or lower workload.requests_per_s"
     )
-    if len(sent_s) >= SENT_SHARE_MIN * asked:
-        yield Finding(reason, explains_passes=Scope(periods_s=periods_s, series=REQUEST_SERIES))
-    else:
-        yield Finding(reason, explains_passes=Scope(periods_s=periods_s))
+    had_easier_test = len(sent) < SENT_SHARE_MIN * asked
+    affected_series = None if had_easier_test else REQUEST_SERIES  # None selects all series.
+    yield Finding(reason, explains_passes=Scope(periods_s=periods_s, series=affected_series))
 
 
 def _asked_rate_per_s(history: History) -> float:
@@ -70,31 +70,36 @@ def _asked_rate_per_s(history: History) -> float:
     if not history.is_simulated:
         return rate_per_s
 
-    # The rate grows with the number of simulated agents.
+    # The simulator scales the rate to the size of its cluster, and records that in the header.
     scaled_workload = history.header.get("settings", {}).get("workload", {})
     scaled_rate_per_s = scaled_workload.get("requests_per_s", rate_per_s)
     return float(min(scaled_rate_per_s, SIMULATED_REQUESTS_PER_S_MAX))
 
 
-def _short_periods_s(sent_s: Sequence[float], rate_per_s: float) -> list[Period]:
-    """Return the periods in which requests at these moments fell too far behind the rate.
+def _short_periods_s(
+    sent: Sequence[LoadRequest], period_s: Period, rate_per_s: float
+) -> list[Period]:
+    """Return the periods in which the requests fell too far behind the lowest allowed rate.
 
-    The lag grows with the time that passes, and each request takes one interval off it. That finds
-    a pause as well as a low rate: at half the rate, the lag passes 5 s after about 11 s. The count
-    restarts once the lag is gone or has been reported.
+    That finds a pause as well as a low rate: at half the rate, the lag passes 5 s after about 11 s.
+    The count restarts once the lag is gone or has been reported.
     """
+    begin_s, end_s = period_s
     interval_s = 1 / rate_per_s
-    since_s = sent_s[0]
+    since_s = begin_s
     behind_s = 0.0
 
     periods_s = []
-    for last_s, next_s in pairwise(sent_s):
-        behind_s += RATE_SHARE_MIN * (next_s - last_s) - interval_s
-        if behind_s > BEHIND_S_MAX:
+    for last_s, next_s in pairwise([begin_s, *sorted(request.at_s for request in sent), end_s]):
+        # The load that is due grows as time passes, and a request delivers one interval of it.
+        due_s = RATE_SHARE_MIN * (next_s - last_s)
+        behind_s += due_s - interval_s
+
+        is_too_far_behind = behind_s > BEHIND_S_MAX
+        if is_too_far_behind:
             margin_s = min(PAUSE_MARGIN_INTERVALS * interval_s, (next_s - since_s) / 2)
             periods_s.append((since_s + margin_s, next_s - margin_s))
-
-        if behind_s > BEHIND_S_MAX or behind_s <= 0:
+        if is_too_far_behind or behind_s <= 0:
             since_s = next_s
             behind_s = 0.0
     return merge_periods(periods_s, gap_s=BEHIND_S_MAX)

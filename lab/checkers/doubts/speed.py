@@ -10,7 +10,6 @@ manual. A *link* is one numbered step of the cascade, and is *quiet* if it showe
 
 from collections.abc import Iterator
 
-from lab.checkers import speed
 from lab.checkers.doubts.explained import ONSET_S, with_effects_of_lost_nodes
 from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
@@ -19,6 +18,14 @@ from lab.checkers.links.link_numbers import NODE_LOSS_LINK, TRIGGER_LINKS
 from lab.checkers.periods import Period
 from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
+from lab.checkers.speed import (
+    SERIES,
+    SPEED_FACTOR_MAX,
+    find_slow_periods,
+    is_compared,
+    measure_speed_up,
+    reference_settings,
+)
 
 
 def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
@@ -27,12 +34,13 @@ def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results from link 2 on.
     """
-    could_pass = run.answer == "held" or run.history.experiment.expected.verdict == "held"
-    is_compared_pass = could_pass and speed.is_compared(run.history)
-    if not run.missed_links and not is_compared_pass:
+    # In a comparison, a faster machine would take the credit for a fix that is meant to hold.
+    is_about_holding = "held" in (run.answer, run.history.experiment.expected.verdict)
+    speed_matters = bool(run.missed_links) or (is_about_holding and is_compared(run.history))
+    if not speed_matters:
         return
 
-    change = speed.measure_speed_up(run.history, run.times)
+    change = measure_speed_up(run.history, run.times)
     if change is None:
         return
 
@@ -49,18 +57,22 @@ def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain failures at that time.
     """
-    experiment = run.history.experiment
-    factor_min = speed.SPEED_FACTOR_MAX
-    if experiment.expected.verdict == "deviated" and not speed.is_compared(run.history):
-        # A flood can itself slow down cores that share a cache. So the collapse counts, unless the
-        # machine was so slow that the normal load filled the nodes.
-        factor_min = max(factor_min, experiment.shape.cap_multiple)
-
-    for slow_s, change in speed.find_slowdowns(run.history, run.times, factor_min).items():
+    for slow_s, change in find_slow_periods(run.history, run.times, _tolerated_factor(run)).items():
+        # The first step covers the loss of nodes, and the second the failures that follow from it.
         cause_s = _until_lost_nodes_returned(slow_s, run)
         scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])
         reason = f"{change.description}, which could explain the failure: run again"
         yield Finding(reason, explains_failures=scope)
+
+
+def _tolerated_factor(run: MeasuredRun) -> float:
+    """Return how many times as slow the machine may be without explaining a failure."""
+    experiment = run.history.experiment
+    if experiment.expected.verdict == "deviated" and not is_compared(run.history):
+        # A flood can itself slow down cores that share a cache. So an expected collapse counts,
+        # unless the machine was so slow that the normal load filled the nodes.
+        return max(SPEED_FACTOR_MAX, experiment.shape.cap_multiple)
+    return SPEED_FACTOR_MAX
 
 
 def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
@@ -81,9 +93,10 @@ def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
 
 def unseen_speed(run: MeasuredRun) -> Iterator[Finding]:
     """The platform held, but the machine's speed has a gap."""
-    was_probed = "speed" in run.history.probes or speed.reference_settings(run.history)
-    if run.answer != "held" or not was_probed:
+    # Samples can only be missing if the run lists the probe, or has a speed to compare with.
+    needs_samples = "speed" in run.history.probes or reference_settings(run.history)
+    if run.answer != "held" or not needs_samples:
         return
 
-    if gaps := describe_gaps(run.history, run.times, speed.SERIES, run.times.judged_s):
+    if gaps := describe_gaps(run.history, run.times, SERIES, run.times.judged_s):
         yield Finding(f"the machine's speed is unknown, because {gaps}")

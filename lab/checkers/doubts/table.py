@@ -24,8 +24,8 @@ class Doubt:
 
     Args:
         find: the function that checks a run, and gives the doubt its name and its description.
-        is_conditional: the doubt is raised only if it explains a result that matters. Any other
-            doubt always rules out the verdict "held", which says that the platform stayed healthy.
+        is_conditional: the doubt is raised only if it explains a result that the verdict or the
+            expectation rests on. An unconditional doubt always rules out the verdict "held".
         needs_steady_phase: the doubt is not checked in a run whose steady phase never ended.
         is_about_machine: the lab's stored measurement of the machine may be wrong too, so the next
             run measures again.
@@ -43,7 +43,6 @@ class Doubt:
 
     @property
     def description(self) -> str:
-        """Return the sentence that says when the doubt is raised."""
         return self._paragraphs()[0]
 
     @property
@@ -58,6 +57,7 @@ class Doubt:
 
 
 DOUBTS = (
+    # The run was cut short, or its faults did not act as planned.
     Doubt(completion.unfinished_run, needs_steady_phase=False),
     Doubt(completion.missing_events, needs_steady_phase=False),
     Doubt(completion.crashed_probe, needs_steady_phase=False),
@@ -67,6 +67,7 @@ DOUBTS = (
     Doubt(faults.node_not_back),
     Doubt(faults.runbook_without_effect),
     Doubt(faults.changed_quota),
+    # The machine or the load changed the test.
     Doubt(machine.late_samples, needs_steady_phase=False, is_about_machine=True),
     Doubt(machine.wrong_weights),
     Doubt(machine.saturation, is_conditional=True, is_about_machine=True),
@@ -75,6 +76,7 @@ DOUBTS = (
     Doubt(speed.slower_machine, is_conditional=True, is_about_machine=True),
     Doubt(load.short_load, is_conditional=True),
     Doubt(time_lapse.harmful_time_lapse),
+    # Something was not measured.
     Doubt(gaps.lost_consul_port),
     Doubt(gaps.lost_kubernetes),
     Doubt(gaps.unseen_blast_radius),

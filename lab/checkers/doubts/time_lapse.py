@@ -23,7 +23,7 @@ WRITTEN_SHARE_MIN = 0.98
 """This share of the backlog must be written. The users' own requests at both ends of the pause
 account for the rest."""
 REST_WINDOW_S = 10.0
-"""The nodes must rest for this long before Kafka returns, which is a period of the pods' probes."""
+"""The nodes must rest this long before Kafka returns, one interval of the pods' health probes."""
 BUSY_CAP_SHARE = 0.8
 """A busy node uses more than this share of its cap."""
 BUSY_STEADY_FACTOR = 1.25
@@ -36,38 +36,27 @@ def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results if lines are missing, failures if the nodes were not at rest.
     """
-    backlog = measure_backlog(run.history)
-    begin = run.history.first_event("backlog")
-    end = run.history.first_event("backlog", state="end")
-    if backlog is None or begin is None or end is None:
+    pause = measure_backlog(run.history)  # It measures logs in seconds of normal logging.
+    pause_begin = run.history.first_event("backlog")
+    pause_end = run.history.first_event("backlog", state="end")
+    if pause is None or pause_begin is None or pause_end is None:
         return
 
-    problems = []
-    explained_passes = None
-    if backlog.written_s < WRITTEN_SHARE_MIN * backlog.asked_s:
-        problems.append(
-            f"the pods wrote the logs of only {backlog.written_s:.0f} s "
-            f"instead of {backlog.asked_s:g} s"
-        )
-        explained_passes = Scope(except_links=(KAFKA_LINK,))
-
-    explained_failures = None
-    if unrest := list(_describe_unrest(run, returned_s=end.at_s)):
-        problems += unrest
-        explained_failures = Scope(periods_s=since(begin.at_s))
-
+    lacks_logs = pause.written_s < WRITTEN_SHARE_MIN * pause.asked_s
+    unrest = list(_describe_unrest(run, returned_s=pause_end.at_s))
+    written = f"{pause.written_s:.0f} s instead of {pause.asked_s:g} s"
+    problems = [f"the pods wrote the logs of only {written}", *unrest] if lacks_logs else unrest
     if problems:
-        reason = (
-            f"the backlog was not written without harm: {'; '.join(problems)}; "
-            "lengthen the pause with outage_s, and also set workload.backlog_s"
-        )
         yield Finding(
-            reason, explains_failures=explained_failures, explains_passes=explained_passes
+            f"the backlog was not written without harm: {'; '.join(problems)}; "
+            "lengthen the pause with outage_s, and also set workload.backlog_s",
+            explains_failures=Scope(periods_s=since(pause_begin.at_s)) if unrest else None,
+            # Fewer logs make every step milder, except for Kafka's outage itself.
+            explains_passes=Scope(except_links=(KAFKA_LINK,)) if lacks_logs else None,
         )
 
 
 def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:
-    """Yield a clause for each sign that the nodes were not at rest when Kafka returned."""
     rest = run.history.first_event("backlog", state="rest")
     if rest is None or returned_s - rest.at_s < REST_WINDOW_S:
         needed = f"{REST_WINDOW_S:g} s"
@@ -89,7 +78,7 @@ def _is_busy(run: MeasuredRun, node: str, returned_s: float) -> bool:
     if caps is None or not caps.app_cap_cores:
         return False
     if any(loss.excuses(node, returned_s) for loss in find_planned_losses(run.history)):
-        return False
+        return False  # A fault had taken the node away.
 
     samples = run.history.samples("node_cpu_cores", node)
     steady_cores = steady_values(samples, run.times)

@@ -1,7 +1,8 @@
 """Checks link 0 of the cascade: the Kafka broker does not answer.
 
 A probe keeps asking the broker for its metadata. The link *fires* at the start of the first silence
-that is too long to be chance. Without such a silence, it is *quiet*.
+that is too long to be chance, from its first to its last unanswered request. Otherwise it is
+*quiet*. `LINK` at the end declares this step of the failure for the judge and the reports.
 """
 
 from lab.checkers.links.link_numbers import KAFKA_LINK
@@ -22,8 +23,8 @@ CONSECUTIVE_FAILURES = 2
 """A silence needs this many unanswered requests, because a busy host can lose a single answer."""
 SILENCE_S_MIN = 5
 """A broker on a starved node can be silent for 2 s. A real outage takes much longer than this."""
-
 RECOVERED_SILENCE_S_MAX = SILENCE_S_MIN / 2
+"""A recovery still allows the 2 s of a starved node."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -78,5 +79,5 @@ LINK = Link(
     sources=("kafka_answer_ms",),
     shown_by=("kafka_answer_ms",),
     check=check,
-    describe=None,
+    describe=None,  # A run's summary begins with the outage anyway.
 )

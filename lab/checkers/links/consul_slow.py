@@ -8,7 +8,7 @@ reads fail. Otherwise it is *quiet*. The agents' reads in the steady phase defin
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Self
+from typing import Any, NamedTuple, Self
 
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.consul_latency import (
@@ -27,7 +27,7 @@ from lab.checkers.consul_reads import (
     slow_read_ms_min,
 )
 from lab.checkers.links.link_numbers import CONSUL_LINK, EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
-from lab.checkers.onset import failures_onset_s
+from lab.checkers.onset import bad_requests_onset_s
 from lab.checkers.periods import Period
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
@@ -47,7 +47,7 @@ from lab.checkers.series import (
     with_timeouts_as_values,
 )
 from lab.core.formatting import number, pluralize
-from lab.core.nodes import CAP_PERIOD_S
+from lab.core.nodes import CAP_PERIOD_S as DEFAULT_CAP_PERIOD_S
 from lab.history.history import Event, History
 
 SLOW_P99_FACTOR = 10
@@ -80,21 +80,22 @@ class _Route:
     def from_reads(cls, name: str, reads: Series, times: RunTimes) -> Self:
         reads = with_timeouts_as_values(reads, READ_TIMEOUT_MS)
         p99_ms = samples_after_steady(sliding_p99(reads), times)
-        failed_share = failing_share(reads, READ_WINDOW_S, WINDOW_READS_MIN, SLOW_READS_MIN)
+        failed_share = failing_share(
+            reads, READ_WINDOW_S, requests_min=WINDOW_READS_MIN, failures_min=SLOW_READS_MIN
+        )
         return cls(name, reads, p99_ms, samples_after_steady(failed_share, times))
 
     def slow_periods_s(self, threshold_ms: float) -> list[Period]:
         return periods_above(self.p99_ms, threshold_ms, sustained_s=0)
 
-    def recovered_at_s(self, fast_ms: float, since_s: float) -> float | None:
-        just_below_threshold = math.nextafter(FAILED_SHARE_MIN, 0)
-        answered_s = recovery_time_s(self.failed_share, just_below_threshold, since_s)
-        fast_s = recovery_time_s(self.p99_ms, fast_ms, since_s)
-        return latest_time_s([fast_s, answered_s])
+    def recovered_at_s(self, p99_ms_max: float, since_s: float) -> float | None:
+        failed_share_max = math.nextafter(FAILED_SHARE_MIN, 0)  # The threshold itself still fires.
+        answered_again_at_s = recovery_time_s(self.failed_share, failed_share_max, since_s)
+        fast_again_at_s = recovery_time_s(self.p99_ms, p99_ms_max, since_s)
+        return latest_time_s([fast_again_at_s, answered_again_at_s])
 
 
-@dataclass(frozen=True, slots=True)
-class _Slowdown:
+class _Slowdown(NamedTuple):
     """Holds a route that fires the link, its first bad read, and the first window to confirm it."""
 
     route: _Route
@@ -104,8 +105,8 @@ class _Slowdown:
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if a window's p99 is far above the steady one, or if too many of its reads fail."""
-    reads = agent_reads(history)
-    agents = _Route.from_reads(THROUGH_AGENTS, reads, times)
+    raw_agent_reads = agent_reads(history)  # A route gives their time-outs a value.
+    agents = _Route.from_reads(THROUGH_AGENTS, raw_agent_reads, times)
     servers = _Route.from_reads(AT_SERVERS, reads_at_servers(history), times)
 
     steady_ms = steady_values(agents.reads, times)
@@ -118,7 +119,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     threshold_ms = _threshold_ms(history, steady_p99_ms)
     evidence = {
         "threshold_ms": round(threshold_ms, 1),
-        **_collect_evidence(history, times, reads, steady_ms),
+        **_collect_evidence(history, times, raw_agent_reads, steady_ms),
         "failed_share_peak": peak_value([*agents.failed_share, *servers.failed_share]),
     }
     steady = SteadyRange(low=percentile(steady_ms, 0.01), high=steady_p99_ms, n=len(steady_ms))
@@ -129,29 +130,34 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     if max(len(agents.failed_share), len(servers.failed_share)) < WINDOW_READS_MIN:
         return measurement.unknown("too few reads after the steady phase")
+    return measurement.quiet(_quiet_reason(threshold_ms, evidence["reads_left_out"]))
 
+
+def _quiet_reason(threshold_ms: float, reads_left_out: int) -> str:
     reason = f"the p99 stayed below {number(threshold_ms, 'ms')}"
-    if evidence["reads_left_out"]:
-        left_out = pluralize(evidence["reads_left_out"], "read")
-        reason += f", without {left_out} of pods that were gone, ending or starting"
-    return measurement.quiet(reason)
+    if reads_left_out:
+        reads = pluralize(reads_left_out, "read")
+        reason += f", without {reads} of pods that were gone, ending or starting"
+    return reason
 
 
 def _threshold_ms(history: History, steady_p99_ms: float) -> float:
-    # A node's CPU limit (its cap) is enforced per period, and a longer period stalls even a healthy
-    # node for longer. Consul does not cause that part of the steady p99, so it is not multiplied.
-    extra_stall_ms = 1000 * (history.experiment.shape.cap_period_s - CAP_PERIOD_S)
+    """Return the p99 that fires the link.
+
+    A CPU limit with a long CFS period stalls even a healthy node, which is not Consul's doing. With
+    a period of 500 ms instead of 100 ms, a steady p99 of 600 ms counts as 200 ms, and gives 2 s.
+    """
+    extra_stall_ms = 1000 * (history.experiment.shape.cap_period_s - DEFAULT_CAP_PERIOD_S)
     return max(SLOW_P99_FACTOR * (steady_p99_ms - extra_stall_ms), slow_read_ms_min(history))
 
 
 def _find_slowdowns(routes: Sequence[_Route], threshold_ms: float) -> list[_Slowdown]:
     slowdowns = []
     for route in routes:
-        slow_s = route.slow_periods_s(threshold_ms)
-        failing_s = periods_above(route.failed_share, FAILED_SHARE_MIN, sustained_s=0)
-        if slow_s or failing_s:
-            confirmed_s = min(begin_s for begin_s, _ in slow_s + failing_s)
-            onset_s = failures_onset_s(route.reads, READ_WINDOW_S, confirmed_s, threshold_ms)
+        failing_periods = periods_above(route.failed_share, FAILED_SHARE_MIN, sustained_s=0)
+        if bad_periods := [*route.slow_periods_s(threshold_ms), *failing_periods]:
+            confirmed_s = min(begin_s for begin_s, _ in bad_periods)
+            onset_s = bad_requests_onset_s(route.reads, READ_WINDOW_S, confirmed_s, threshold_ms)
             slowdowns.append(_Slowdown(route, onset_s, confirmed_s))
     return slowdowns
 
@@ -167,27 +173,27 @@ def _fired_result(
     onset_s = min(slowdown.onset_s for slowdown in slowdowns)
     confirmed_s = min(slowdown.confirmed_s for slowdown in slowdowns)
 
+    # Half of the shortest slow read is always fast enough, however low the steady p99 was.
     fast_ms = max(RECOVERED_P99_FACTOR * measurement.steady.high, slow_read_ms_min(history) / 2)
     recovered_at_s = latest_time_s([route.recovered_at_s(fast_ms, confirmed_s) for route in routes])
 
-    reason = _describe_bad_routes(routes, threshold_ms)
-    if (measurement.peak or 0) >= threshold_ms:
-        reason = f"the {_describe_rise(measurement.steady.high, measurement.peak)}; {reason}"
+    names = {route.name for route in routes}
+    ranked_names = [name for name in CAUSES_BY_ROUTE if name in names]
+    measurement.rank_causes(cause for name in ranked_names for cause in CAUSES_BY_ROUTE[name])
 
-    # The servers are the last route, and their causes rank first.
-    causes = [cause for route in reversed(routes) for cause in CAUSES_BY_ROUTE[route.name]]
-    measurement.evidence["explained_by"] = list(dict.fromkeys(causes))
+    reason = _fired_reason(routes, threshold_ms, measurement)
     return measurement.fired(reason, max(onset_s, times.steady_end_s), recovered_at_s)
 
 
-def _describe_bad_routes(routes: Sequence[_Route], threshold_ms: float) -> str:
-    """Say on which routes the reads were slow, and on which too many failed."""
+def _fired_reason(routes: Sequence[_Route], threshold_ms: float, measurement: Measurement) -> str:
     clauses = []
 
     slow = [route.name for route in routes if route.slow_periods_s(threshold_ms)]
     if slow:
+        rise = _describe_rise(measurement.steady.high, measurement.peak)
         where = " and ".join(slow)
-        clauses.append(f"it passed the threshold of {number(threshold_ms, 'ms')} {where}")
+        threshold = number(threshold_ms, "ms")
+        clauses.append(f"the {rise}; it passed the threshold of {threshold} {where}")
 
     for route in routes:
         failed_share = peak_value(route.failed_share) or 0
@@ -200,6 +206,7 @@ def _describe_bad_routes(routes: Sequence[_Route], threshold_ms: float) -> str:
 
 
 def _describe_rise(steady_ms: float | None, peak_ms: float | None) -> str:
+    """Return, say, "p99 rose from 3 ms to >10 s". The unit "answer ms" marks a time-out so."""
     return f"p99 rose from {number(steady_ms, 'answer ms')} to {number(peak_ms, 'answer ms')}"
 
 
@@ -243,8 +250,8 @@ LINK = Link(
     unit="ms",
     causes=(STARVATION_LINK, EVICTION_LINK, GOSSIP_LINK),
     sources=("agent_read_ms", "consul_read_ms"),
-    used_samples=agent_reads,
-    shown_if={
+    used_samples=agent_reads,  # The reads that this leaves out count as gaps in the measurement.
+    shown_if={  # These select the reads that `lab why` quotes.
         "agent_read_ms": lambda read, link: _is_bad_read(read, link) and not found_no_agent(read),
         "consul_read_ms": _is_bad_read,
     },

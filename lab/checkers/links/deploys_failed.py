@@ -55,16 +55,18 @@ CAUSES_BY_STEP = {
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if `CONSECUTIVE_FAILURES` deploys in a row fail, at any step."""
     deploys = started_deploys(history)
-    before = steady_samples(deploys, times)
+    baseline = steady_samples(deploys, times)
     later = samples_after_steady(deploys, times)
-    if len(before) < STEADY_DEPLOYS_MIN or not later or not present_values(before):
-        count = pluralize(len(before), "deploy")
+    has_working_baseline = len(baseline) >= STEADY_DEPLOYS_MIN and present_values(baseline)
+    if not has_working_baseline or not later:
+        count = pluralize(len(baseline), "deploy")
         return LINK.result("unknown", f"only {count} in the steady phase and {len(later)} after it")
 
-    steady_streak = max(present_values(consecutive_failures(before)))
-    steady = SteadyRange(low=0, high=steady_streak, n=len(before))
-    in_a_row = consecutive_failures(later)
-    measurement = Measurement(LINK, steady, peak_value(in_a_row), _collect_evidence(before, later))
+    steady_streak = max(present_values(consecutive_failures(baseline)))
+    steady = SteadyRange(low=0, high=steady_streak, n=len(baseline))
+    streak_lengths = consecutive_failures(later)
+    evidence = _collect_evidence(baseline, later)
+    measurement = Measurement(LINK, steady, peak_value(streak_lengths), evidence)
 
     failures = _failures_by_step(later)
     if not failures:
@@ -77,16 +79,20 @@ def check(history: History, times: RunTimes) -> LinkResult:
             f"but never {CONSECUTIVE_FAILURES} in a row"
         )
 
-    steps = ", ".join(f"{count} at {step}" for step, count in failures.most_common())
-    reason = (
-        f"up to {measurement.peak:,.0f} deploys in a row failed; "
-        f"failures of {len(later)} deploys: {steps}"
-    )
     first_failure, *_ = streaks[0]
     fired_at_s = max(turned_bad_at_s(first_failure), times.steady_end_s)
-    measurement.evidence["explained_by"] = list(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
-    recovered_at_s = recovery_time_s(in_a_row, threshold=0, fired_at_s=fired_at_s)
-    return measurement.fired(reason, fired_at_s, recovered_at_s)
+    measurement.rank_causes(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
+    recovered_at_s = recovery_time_s(streak_lengths, threshold=0, fired_at_s=fired_at_s)
+    return measurement.fired(_fired_reason(later, measurement.peak), fired_at_s, recovered_at_s)
+
+
+def _fired_reason(deploys: Series, longest_streak: float | None) -> str:
+    failures = _failures_by_step(deploys).most_common()
+    steps = ", ".join(f"{count} at {step}" for step, count in failures)
+    return (
+        f"up to {longest_streak:,.0f} deploys in a row failed; "
+        f"failures of {len(deploys)} deploys: {steps}"
+    )
 
 
 def started_deploys(history: History) -> list[Sample]:
@@ -99,7 +105,7 @@ def _failures_by_step(deploys: Series) -> Counter[str]:
     return Counter(deploy.failed_step for deploy in deploys if deploy.value is None)
 
 
-def _collect_evidence(before: Series, later: Series) -> dict[str, Any]:
+def _collect_evidence(baseline: Series, later: Series) -> dict[str, Any]:
     failures = _failures_by_step(later)
 
     # A failed deploy counts with the time-out, so that failures cannot improve the durations.
@@ -111,9 +117,9 @@ def _collect_evidence(before: Series, later: Series) -> dict[str, Any]:
         "deploys": len(later),
         "failed": failures.total(),
         "failed_at": dict(failures),
-        "failed_in_steady": _failures_by_step(before).total(),
-        "deploy_ms_p50_steady": series_percentile(before, 0.5),
-        "deploy_ms_max_steady": peak_value(before),
+        "failed_in_steady": _failures_by_step(baseline).total(),
+        "deploy_ms_p50_steady": series_percentile(baseline, 0.5),
+        "deploy_ms_max_steady": peak_value(baseline),
         "deploy_ms_p50_after": series_percentile(durations, 0.5),
         "deploy_ms_max_after": peak_value(durations),
     }

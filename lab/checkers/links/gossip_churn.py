@@ -1,8 +1,9 @@
-"""Checks link 5 of the cascade: many members of Consul's gossip pool fail, leave or join.
+"""Checks link 5 of the cascade (`LINK`): many members of Consul's gossip pool fail, leave or join.
 
 The link *fires* if too large a share of the pool changes within a sliding window (the *churn*), or
-is lost at the same time. Otherwise it is *quiet*. Members whose pods a fault replaces on purpose do
-not count. Others that left in good order count as churn, but not as lost.
+is lost at the same time. Otherwise it is *quiet*. A member is *gone* if it has failed or left, and
+*lost* if it is gone without an orderly departure. Members whose pods a fault replaces on purpose
+do not count at all. In most runs, an event says whether the member's process was `living`.
 """
 
 from collections import Counter
@@ -23,7 +24,6 @@ from lab.checkers.members import (
     steady_pool_size,
     unplanned_member_changes,
 )
-from lab.checkers.periods import Period
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -65,16 +65,11 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     # Either share must rise by this margin above its steady state. A recovery allows half of it.
     margin = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool_size)
-    high_churn_s = periods_above(later_churn, steady_churn.high + margin, CHURN_DURATION_S_MIN)
-    if trouble_s := high_churn_s + _high_loss_periods_s(history, times, margin):
-        fired_at_s, _ = min(trouble_s)
+    fired_at_s = _first_trouble_s(history, times, later_churn, steady_churn.high, margin)
+    if fired_at_s is not None:
         calm_churn = steady_churn.high + margin / 2
         recovered_at_s = _recovered_at_s(history, times, later_churn, calm_churn, fired_at_s)
-        measurement.evidence.update(
-            _evidence_of_causes(history, times, fired_at_s),
-            includes_replacements=_were_replacements_lost(history, times, pool_size),
-        )
-        return measurement.fired(_fired_reason(measurement), fired_at_s, recovered_at_s)
+        return _fired_result(history, times, measurement, fired_at_s, recovered_at_s)
 
     if not has_enough_samples(later_churn):
         return measurement.unknown("more than half of the member samples are missing")
@@ -100,17 +95,25 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
     return shares
 
 
-def _high_loss_periods_s(history: History, times: RunTimes, margin: float) -> list[Period]:
+def _first_trouble_s(
+    history: History, times: RunTimes, churn: Series, steady_churn: float, margin: float
+) -> float | None:
     lost = lost_share(history, times)
-    threshold = steady_peak(lost, times) + margin
-    return periods_above(samples_after_steady(lost, times), threshold, CHURN_DURATION_S_MIN)
+    lost_threshold = steady_peak(lost, times) + margin
+    periods = [
+        *periods_above(churn, steady_churn + margin, CHURN_DURATION_S_MIN),
+        *periods_above(samples_after_steady(lost, times), lost_threshold, CHURN_DURATION_S_MIN),
+    ]
+    return min((begin_s for begin_s, _ in periods), default=None)
 
 
 def _recovered_at_s(
     history: History, times: RunTimes, churn: Series, calm_churn: float, fired_at_s: float
 ) -> float | None:
-    """Return the time from which the churn and the false positives are back to normal."""
-    # The number of failed members does not matter: Consul lists them for 72 h (reconnect_timeout).
+    """Return the time from which the churn and the false positives are back to normal.
+
+    The lost share cannot show a recovery, because Consul lists a failed member for 72 h.
+    """
     recoveries_s = [recovery_time_s(churn, calm_churn, fired_at_s)]
 
     false_positives = history.samples("gossip_false_positives")
@@ -121,15 +124,34 @@ def _recovered_at_s(
     return latest_time_s(recoveries_s)
 
 
-def _evidence_of_causes(history: History, times: RunTimes, fired_at_s: float) -> dict[str, Any]:
-    """Name the faults and the links that explain the departures, the main link first."""
-    evidence: dict[str, Any] = {}
-
+def _fired_result(
+    history: History,
+    times: RunTimes,
+    measurement: Measurement,
+    fired_at_s: float,
+    recovered_at_s: float | None,
+) -> LinkResult:
+    evidence = measurement.evidence
     faults = history.faults_with(Effect.AGENTS_LOST)
     fault_names = {fault.name for fault in faults if fault.injected_s <= fired_at_s}
     if fault_names:
         evidence["faults"] = sorted(fault_names)
+    measurement.rank_causes(_causes_of_departures(history, times, fired_at_s))
+    evidence["includes_replacements"] = _are_replacements_gone(history, times, evidence["pool"])
 
+    members = pluralize(evidence["members_gone"], "member")
+    if evidence["includes_replacements"]:
+        members += " and replacements"
+    peak_percent = 100 * (measurement.peak or 0)
+    reason = (
+        f"{members} {_departure_verb(evidence)}, in a pool of {evidence['pool']:,}; "
+        f"up to {peak_percent:.0f} % of it changed within {CHURN_WINDOW_S} s"
+    )
+    return measurement.fired(reason, fired_at_s, recovered_at_s)
+
+
+def _causes_of_departures(history: History, times: RunTimes, fired_at_s: float) -> list[int]:
+    """Return the links that explain the departures up to the firing, the most frequent first."""
     until_s = fired_at_s + SAMPLE_TIME_TOLERANCE_S
     departures_by_link: Counter[int] = Counter()
     for change in member_changes(history):
@@ -139,26 +161,24 @@ def _evidence_of_causes(history: History, times: RunTimes, fired_at_s: float) ->
         if change.pod_change and change.pod_change.cause == "eviction":
             departures_by_link[EVICTION_LINK] += 1
         elif event["state"] == "failed" and event.get("living", True):
-            # The agent was running, but did not answer in time.
-            departures_by_link[STARVATION_LINK] += 1
-
-    evidence["explained_by"] = [link for link, _ in departures_by_link.most_common()]
-    return evidence
+            departures_by_link[STARVATION_LINK] += 1  # The agent ran, but did not answer in time.
+    return [link for link, _ in departures_by_link.most_common()]
 
 
-def _were_replacements_lost(history: History, times: RunTimes, pool_size: int) -> bool:
-    """Return whether members that joined after the steady phase failed or left again."""
-    gone = gone_members(history, times)
-    if len(gone) > pool_size:
-        return True
-
+def _are_replacements_gone(history: History, times: RunTimes, pool_size: int) -> bool:
     first_states: dict[str, str] = {}
     for event in times.judged_events(history, "member_change"):
         first_states.setdefault(event["member"], event["state"])
-    return any(first_states[member] not in GONE_STATES for member in gone)
+    joined_later = {member for member, state in first_states.items() if state not in GONE_STATES}
+
+    gone = gone_members(history, times)
+    outnumber_originals = len(gone) > pool_size
+    return outnumber_originals or not gone.isdisjoint(joined_later)
 
 
 def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict[str, Any]:
+    """Return the figures for the report. None of them decides the status."""
+
     def peak_of(series: str) -> float | None:
         return peak_after_steady(history.samples(series), times)
 
@@ -174,7 +194,7 @@ def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict
         "queue_intent_peak": peak_of("serf_queue_intent"),
         "health_score_peak": peak_of("memberlist_health_score"),
         **_count_gossip_errors(history, times),
-        # The literature calls false positives FP at any member, and FP- at a healthy one.
+        # These are the false positives that any agent (FP), or only a healthy one (FP-), reports.
         "fp_any_peak": peak_of("gossip_fp"),
         "fp_minus_peak": peak_of("gossip_fp_minus"),
     }
@@ -188,13 +208,13 @@ def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | N
     """
     returns = [event for event in _rejoin_events(history) if times.is_judged(event.at_s)]
     returns_by_member = Counter(str(event["member"]) for event in returns)
-    phantoms = [event for event in returns if event.get("living") is False]
 
     changes = times.judged_events(history, "member_change")
     failures = [event for event in changes if event["state"] == "failed"]
-    falsely_failed = [event["member"] for event in failures if event.get("living")]
 
-    # Not every run records whether a member's process was running.
+    # In a run that does not record `living`, these figures are unknown.
+    phantoms = [event for event in returns if event.get("living") is False]
+    falsely_failed = [event["member"] for event in failures if event.get("living")]
     is_recorded = any("living" in event.fields for event in history.events_of("member_change"))
     return {
         "returns": len(returns),
@@ -207,26 +227,12 @@ def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | N
 
 
 def _rejoin_events(history: History) -> Iterator[Event]:
-    """Yield the events in which a member that was once gone is alive."""
     once_gone: set[str] = set()
     for event in history.events_of("member_change"):
         if event["state"] in GONE_STATES:
             once_gone.add(event["member"])
         elif event["state"] == "alive" and event["member"] in once_gone:
             yield event
-
-
-def _fired_reason(measurement: Measurement) -> str:
-    evidence = measurement.evidence
-    members = pluralize(evidence["members_gone"], "member")
-    if evidence["includes_replacements"]:
-        members += " and replacements"
-
-    peak_percent = 100 * (measurement.peak or 0)
-    return (
-        f"{members} {_departure_verb(evidence)}, in a pool of {evidence['pool']:,}; "
-        f"up to {peak_percent:.0f} % of it changed within {CHURN_WINDOW_S} s"
-    )
 
 
 def _describe_churn(result: LinkResult, _: RunTimes) -> str:
@@ -248,7 +254,8 @@ LINK = Link(
     number=GOSSIP_LINK,
     title="Gossip churns",
     short="gossip",
-    measure="members that failed, left or joined in the last 20 s, as a share of the steady pool",
+    measure=f"members that failed, left or joined in the last {CHURN_WINDOW_S} s, "
+    "as a share of the steady pool",
     unit="share",
     causes=(STARVATION_LINK, EVICTION_LINK),
     sources=("members_alive", "members_failed"),

@@ -1,12 +1,22 @@
 """Checks link 8 of the cascade: the load balancer fails its users.
 
 The balancer gets its backends from Consul's catalog. The link *fires* if the configuration is
-stale, if too many backends are lost, or if too many requests fail. Otherwise it is *quiet*.
+stale, if too many backends are lost, or if too many requests fail. Otherwise it is *quiet*. The
+*age* of the configuration is the time since it last matched the catalog.
+
+Each of the three is a `Condition`, which fills in the `{peak}` of its texts. Its `description` is
+for this link's reason, and its `summary` for that of the whole run.
 """
 
 from itertools import pairwise
 
-from lab.checkers.conditions import Condition, is_unanswered, judge_conditions, passed_age_at_s
+from lab.checkers.conditions import (
+    Condition,
+    describe_first_condition,
+    is_unanswered,
+    judge_conditions,
+    passed_age_at_s,
+)
 from lab.checkers.links.link_numbers import (
     BALANCER_LINK,
     CONSUL_LINK,
@@ -14,7 +24,7 @@ from lab.checkers.links.link_numbers import (
     GOSSIP_LINK,
     STARVATION_LINK,
 )
-from lab.checkers.onset import failures_onset_s
+from lab.checkers.onset import bad_requests_onset_s
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -45,11 +55,12 @@ BACKENDS_DOWN_S = 4
 LOST_BACKENDS_CAUSES = (EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK)
 """These links can take backends away, the likeliest first."""
 
+FAILED_SHARE_MIN = 0.2
+"""This share of the requests in a sliding window of `WINDOW_S` must fail."""
 WINDOW_S = 20
 WINDOW_REQUESTS_MIN = 10
 FAILURES_MIN = 3
-FAILED_SHARE_MIN = 0.2
-"""A fifth of a window's requests must fail, and at least three, as for Consul's reads."""
+"""A window needs these numbers of requests and of failures, so that single ones do not count."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -91,7 +102,7 @@ def _stale_config_condition(ages: Series, steady_age_s: float) -> Condition:
         recovery_threshold=max(STALE_CONFIG_AGE_S / 2, steady_age_s),
         description="its configuration was up to {peak} s old",
         summary="the load balancer's configuration was up to {peak} s old",
-        began_at_s=lambda age: passed_age_at_s(age, stale_s),
+        find_onset_s=lambda sample: passed_age_at_s(sample, stale_s),
         explained_by=(CONSUL_LINK,),
     )
 
@@ -118,13 +129,12 @@ def _failed_requests_condition(history: History, times: RunTimes) -> Condition:
         recovery_threshold=0,
         description="up to {peak} % of the requests through it failed",
         summary="up to {peak} % of the requests through the load balancer failed",
-        began_at_s=lambda share: failures_onset_s(requests, WINDOW_S, share.at_s),
+        find_onset_s=lambda sample: bad_requests_onset_s(requests, WINDOW_S, sample.at_s),
         explained_by=LOST_BACKENDS_CAUSES,
     )
 
 
 def _lost_backend_share(history: History, times: RunTimes) -> list[Sample]:
-    """Return the share of the steady backends that is missing at each sample, never below 0."""
     live_counts = history.samples("lb_backends_live")
     steady_count = series_percentile(steady_samples(live_counts, times), 0.5)
     if not steady_count:
@@ -162,7 +172,6 @@ def _collect_evidence(history: History, times: RunTimes) -> dict[str, object]:
 
 
 def _renders_per_min(counter: Series) -> float | None:
-    """Return how often the configuration was rendered between the first and the last sample."""
     counts = timed_values(counter)
     watched_s = covered_time_s(counts)
     if watched_s <= 0:
@@ -189,11 +198,11 @@ LINK = Link(
     causes=(STARVATION_LINK, EVICTION_LINK, GOSSIP_LINK, CONSUL_LINK),
     needs_probe_for="lb_config_age_s",
     sources=("lb_config_age_s", "lb_backends_live", "lb_answer_ms"),
-    shown_if={
+    shown_if={  # These only select the samples that `lab why` quotes.
         "lb_config_age_s": lambda age, _: (age["value"] or 0) >= STALE_CONFIG_AGE_S,
         "lb_backends_live": _shows_lost_backends,
         "lb_answer_ms": is_unanswered,
     },
     check=check,
-    describe=lambda result, _: result.evidence.get("first_condition", result.reason),
+    describe=describe_first_condition,
 )

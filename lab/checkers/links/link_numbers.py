@@ -4,6 +4,8 @@ Experiment files, verdicts and messages identify a link by its number, so the nu
 They are plain integers, and a module can use them without importing the links' checks.
 """
 
+from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
+
 KAFKA_LINK = 0  # The Kafka broker does not answer.
 FLOOD_LINK = 1  # Logs pile up, and then flood the broker.
 STARVATION_LINK = 2  # A node's kubelet and container runtime starve.
@@ -19,3 +21,8 @@ LINKS_BEFORE_GOSSIP = range(KAFKA_LINK, GOSSIP_LINK)
 """Links 0 to 4 concern Kafka and Kubernetes, whereas all later links involve Consul."""
 TRIGGER_LINKS = (KAFKA_LINK, FLOOD_LINK)
 """A fault of Kafka causes links 0 and 1 directly, whatever the machine does."""
+
+
+def is_platform_link(number: int) -> bool:
+    """Return whether a link shows a failing platform. The metastable link only sums these up."""
+    return number >= FIRST_PLATFORM_LINK and number != METASTABLE_LINK

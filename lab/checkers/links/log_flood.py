@@ -5,7 +5,8 @@ above normal. Otherwise it is *quiet*.
 
 The *flood* is the time in which the log shippers catch up. It follows an outage of Kafka, or else a
 *burst* of requests that the load generator sends for that purpose. Later links count from the
-flood, so this module also tells when it began and ended.
+flood, so this module also has its timeline. The broker's fault is healed at `broker_release_s`, it
+answers again at `flood_at_s`, and `flood_period_s` lasts from then until the backlog has drained.
 """
 
 from collections.abc import Sequence
@@ -105,12 +106,13 @@ def _format_bytes(size_bytes: float, decimals: int = 0) -> str:
 
 
 def growth_bytes_per_s(links: Sequence[LinkResult]) -> float | None:
-    """Return how fast the backlog grew at the end of the run, from the results of the links.
-
-    The figure is negative if the backlog shrank, and 0 if its change was only noise. It is None if
-    the backlog was above normal, but not watched for long enough.
-    """
+    """Return the backlog's final trend from the links' results: 0 for noise, None if unknown."""
     return find_result(links, LINK.number).evidence.get("backlog_growth_bytes_per_s")
+
+
+def threshold_bytes(links: Sequence[LinkResult]) -> float:
+    """Return the size of the backlog that fires this link, from the results of the links."""
+    return float(find_result(links, LINK.number).evidence["backlog_bound_bytes"])
 
 
 # When the flood began and ended
@@ -124,10 +126,11 @@ def broker_heal_events(history: History) -> list[Event]:
 
 
 def broker_release_s(history: History, times: RunTimes) -> float | None:
-    """Return when the broker's last fault was healed, if any was. Other faults may end later."""
+    """Return when the broker's last fault was healed, if any was."""
     heals = broker_heal_events(history)
     if not heals or times.release_s is None:
         return None
+    # The runner's last release step begins before its heal event, but may concern another fault.
     return min(times.release_s, heals[-1].at_s)
 
 
@@ -140,7 +143,7 @@ def flood_at_s(history: History, times: RunTimes) -> float | None:
 
 
 def has_burst(history: History) -> bool:
-    """Return whether the load generator caused a synthetic burst of log lines."""
+    """Return whether the load generator (Locust) ran its profile for a burst of log lines."""
     return history.first_event("locust", profile="flood") is not None
 
 
@@ -156,14 +159,16 @@ def flood_period_s(history: History, times: RunTimes) -> Period | None:
     below the link's threshold has no flood.
     """
     if burst := history.first_event("locust", profile="flood", change="start"):
-        drained_s = LogBacklog.from_history(history, times).drained_at_s(burst_end_s(times))
-        return burst.at_s, drained_s or times.end_s
+        return burst.at_s, _flood_end_s(history, times, draining_since_s=burst_end_s(times))
 
     begin_s = flood_at_s(history, times)
     if begin_s is None or check(history, times).status != "fired":
         return None
-    drained_s = LogBacklog.from_history(history, times).drained_at_s(begin_s)
-    return begin_s, drained_s or times.end_s
+    return begin_s, _flood_end_s(history, times, draining_since_s=begin_s)
+
+
+def _flood_end_s(history: History, times: RunTimes, draining_since_s: float) -> float:
+    return LogBacklog.from_history(history, times).drained_at_s(draining_since_s) or times.end_s
 
 
 LINK = Link(

@@ -1,11 +1,12 @@
 """Checks link 10 of the cascade: the failure outlasts its cause, which makes it metastable.
 
 The *trigger* is a fault or a synthetic burst of logs. The *cause* is gone once the trigger has
-ended and the backlog of logs has drained. From then on, the platform has `metastable_after_s` to
-recover. The link *fires* if it does not, and is *quiet* otherwise.
+ended and the backlog of logs has drained. The *deadline* is `metastable_after_s` later. This link
+has no probe, and is judged from the *platform links*, those from the loss of nodes (3) on:
 
-This link has no probe. It is judged from the *platform links*, those from the loss of nodes (3) on.
-A link whose evidence has `UNSEEN_AT_END` was not measured at the end, so it may have recovered.
+    fired    a platform link had not recovered at the deadline
+    quiet    all platform links had recovered by then, or by the end of a shorter run
+    unknown  the trigger never ended, the run ended too early to tell, or a link was not measured
 """
 
 import math
@@ -15,6 +16,7 @@ from operator import itemgetter
 from typing import Any
 
 from lab.checkers.links.broker_away import answered_at_s
+from lab.checkers.links.link_numbers import is_platform_link
 from lab.checkers.links.log_flood import burst_end_s, has_burst
 from lab.checkers.log_backlog import LogBacklog, total_backlog
 from lab.checkers.result import Link, LinkResult
@@ -27,10 +29,8 @@ from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 
 LINK_NUMBER_MAX = 99
-LINKS_THAT_MUST_RECOVER = tuple(
-    link for link in range(FIRST_PLATFORM_LINK, LINK_NUMBER_MAX + 1) if link != METASTABLE_LINK
-)
-"""The numbers of the platform links, including any that are added later."""
+"""Links that are added later, up to this number, count as causes of this link."""
+PLATFORM_RANGE = f"from {FIRST_PLATFORM_LINK} on"
 STALLED_S = 60.0
 """A backlog that has not shrunk for this long is no longer a flood. Chosen: Filebeat's longest
 pause between two retries."""
@@ -46,11 +46,9 @@ class _CauseEnd:
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
     """Fire if one of the `earlier` platform links has not recovered in time."""
-    platform = [result for result in earlier if result.link in LINKS_THAT_MUST_RECOVER]
+    platform = [result for result in earlier if is_platform_link(result.link)]
 
-    # Nodes that a fault takes away have no time to return in a run without a recovery phase.
-    nodes_stay_away = find_planned_losses(history) and not history.experiment.recovery_s
-    if nodes_stay_away or (times.release_s is None and had_fault(history)):
+    if _does_fault_outlast_run(history, times):
         return LINK.result("unknown", "no fault was healed before the run ended")
     if not _had_trigger(history, times):
         return _judge_without_trigger(platform)
@@ -62,11 +60,21 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     cause_end = _find_cause_end(history, times, trigger_end_s)
     if cause_end is None:
         return _judge_during_flood(history, times, platform)
-    return _judge_after_cause(history, times, platform, cause_end)
+    return _judge_at_deadline(history, times, platform, cause_end)
+
+
+def _does_fault_outlast_run(history: History, times: RunTimes) -> bool:
+    if find_planned_losses(history) and not history.experiment.recovery_s:
+        return True  # Without a recovery phase, the nodes that a fault took have no time to return.
+    return had_fault(history) and not times.has_healed_fault
+
+
+def _had_trigger(history: History, times: RunTimes) -> bool:
+    return times.has_healed_fault or has_burst(history)
 
 
 def _judge_without_trigger(platform: Sequence[LinkResult]) -> LinkResult:
-    if not _is_failing_at_end(platform):
+    if _have_all_recovered(platform):
         return LINK.result("quiet", "there was no fault and no flood to recover from")
 
     reason = (
@@ -79,35 +87,36 @@ def _judge_without_trigger(platform: Sequence[LinkResult]) -> LinkResult:
 def _judge_during_flood(
     history: History, times: RunTimes, platform: Sequence[LinkResult]
 ) -> LinkResult:
+    """Judge a run that ended while its backlog was draining, and so has no deadline."""
     if fired_platform_links(platform):
         gaps = describe_gaps_at_end(history, times, "log_backlog_bytes", total_backlog(history))
         if gaps:
             return LINK.result("unknown", f"the end of the flood is unknown, because {gaps}")
 
-    if _is_failing_at_end(platform):
+    if not _have_all_recovered(platform):
         return LINK.result("unknown", "the run ended before the backlog of logs had drained")
-    return _quiet_unless_unseen(platform, {"still_out": []})
+    return _quiet_if_measured(platform, _describe_recovery(platform), {"still_out": []})
 
 
-def _judge_after_cause(
+def _judge_at_deadline(
     history: History, times: RunTimes, platform: Sequence[LinkResult], cause_end: _CauseEnd
 ) -> LinkResult:
+    """Judge a run whose cause is gone. The evidence `still_out` lists the links that were late."""
     allowed_s = history.experiment.metastable_after_s
     deadline_s = cause_end.at_s + allowed_s
-    evidence: dict[str, Any] = {"cause_gone_at_s": cause_end.at_s, "judged_at_s": deadline_s}
+    timing = {"cause_gone_at_s": cause_end.at_s, "judged_at_s": deadline_s}
 
-    if deadline_s > times.end_s and _is_failing_at_end(platform):
+    if deadline_s > times.end_s and not _have_all_recovered(platform):
         reason = f"the run ended {math.ceil(deadline_s - times.end_s)} s too early to tell"
         if history.experiment.stop_early:
             reason += "; to watch for a recovery, run it without --stop-early"
-        return LINK.result("unknown", reason, evidence=evidence)
+        return LINK.result("unknown", reason, evidence=timing)
 
     when = f"{allowed_s:.0f} s after {cause_end.clause}"
     fired = fired_platform_links(platform)
-    failing = [result for result in fired if _was_failing_at(result, deadline_s)]
-    evidence["still_out"] = [result.link for result in failing]
+    failing = [result for result in fired if _was_seen_failing_at(result, deadline_s)]
     if failing:
-        evidence["explained_by"] = evidence["still_out"]
+        numbers = [result.link for result in failing]
         names = ", ".join(f"{result.link} ({result.title})" for result in failing)
         return LINK.result(
             "fired",
@@ -115,33 +124,42 @@ def _judge_after_cause(
             fired_at_s=deadline_s,
             peak=float(len(failing)),
             recovered_at_s=latest_time_s([result.recovered_at_s for result in failing]),
-            evidence=evidence,
+            evidence={**timing, "still_out": numbers, "explained_by": numbers},
         )
 
     fired_later = [f"link {result.link}" for result in fired if _fired_after(result, deadline_s)]
     if fired_later:
         names = join_with_and(fired_later)
-        reason = f"{when}, all links from 3 on were steady, but {names} fired later"
-        return _quiet_unless_unseen(platform, evidence, reason)
-    return _quiet_unless_unseen(platform, evidence)
+        reason = f"{when}, all links {PLATFORM_RANGE} were steady, but {names} fired later"
+    else:
+        reason = _describe_recovery(platform)
+    return _quiet_if_measured(platform, reason, {**timing, "still_out": []})
 
 
-def _was_failing_at(fired: LinkResult, at_s: float) -> bool:
+def _have_all_recovered(platform: Sequence[LinkResult]) -> bool:
+    return all(result.recovered_at_s is not None for result in fired_platform_links(platform))
+
+
+def _was_seen_failing_at(fired: LinkResult, at_s: float) -> bool:
+    # A link that was not measured at the end has no time of recovery, but may have recovered.
     if _fired_after(fired, at_s) or UNSEEN_AT_END in fired.evidence:
         return False
-    return not fired.recovered_at_s or fired.recovered_at_s > at_s
+    return fired.recovered_at_s is None or fired.recovered_at_s > at_s
 
 
 def _fired_after(result: LinkResult, at_s: float) -> bool:
     return result.fired_at_s is not None and result.fired_at_s > at_s
 
 
-def _quiet_unless_unseen(
-    platform: Sequence[LinkResult],
-    evidence: dict[str, Any],
-    reason: str = "all links from 3 on returned to their steady range in time",
+def _describe_recovery(platform: Sequence[LinkResult]) -> str:
+    if fired_platform_links(platform):
+        return f"all links {PLATFORM_RANGE} returned to their steady range in time"
+    return f"no link {PLATFORM_RANGE} fired"
+
+
+def _quiet_if_measured(
+    platform: Sequence[LinkResult], reason: str, evidence: dict[str, Any]
 ) -> LinkResult:
-    """Return a quiet result, unless a link could not be judged or its recovery was not measured."""
     unknown = []
     for result in platform:
         has_unseen_recovery = result.status == "fired" and UNSEEN_AT_END in result.evidence
@@ -149,26 +167,16 @@ def _quiet_unless_unseen(
             unknown.append(result.link)
     if unknown:
         return LINK.result("unknown", f"links {unknown} are unknown", evidence=evidence)
-
-    if first_failure_s(platform) is None:
-        reason = "no link from 3 on fired"
     return LINK.result("quiet", reason, peak=0.0, evidence=evidence)
 
 
-def _is_failing_at_end(platform: Sequence[LinkResult]) -> bool:
-    return any(result.status == "fired" and result.recovered_at_s is None for result in platform)
-
-
-def _had_trigger(history: History, times: RunTimes) -> bool:
-    return times.release_s is not None or has_burst(history)
-
-
 def _trigger_end_s(history: History, times: RunTimes) -> float | None:
-    """Return when Kafka answered again and any burst was over. Without Kafka, the heal counts."""
-    if not history.experiment.workload.logging:
-        return times.from_release_s
+    """Return when Kafka answered again and any burst was over, or None if it never answered."""
+    last_heal_s = times.from_release_s
+    if not history.experiment.workload.logging:  # The run has no Kafka.
+        return last_heal_s
 
-    answered_s = answered_at_s(history, times.from_release_s)
+    answered_s = answered_at_s(history, last_heal_s)
     if answered_s is not None and has_burst(history):
         return max(answered_s, burst_end_s(times))
     return answered_s
@@ -194,7 +202,6 @@ def _find_cause_end(history: History, times: RunTimes, trigger_end_s: float) -> 
 
 
 def _has_stalled(sizes: Sequence[tuple[float, float]]) -> bool:
-    """Return whether the backlog ends no smaller than it was `STALLED_S` before."""
     if not sizes:
         return False
     last_s, last_size = sizes[-1]
@@ -203,10 +210,7 @@ def _has_stalled(sizes: Sequence[tuple[float, float]]) -> bool:
 
 
 def decided_at_s(history: History, times: RunTimes) -> float | None:
-    """Return the time until which a run must last to decide this link.
-
-    The result is None while Kafka is away or the backlog is draining.
-    """
+    """Return the deadline, which the runner awaits before it stops early, if it is known."""
     # Waiting decides nothing if there is nothing to recover from, or no probe for Kafka's return.
     lacks_probe = history.experiment.workload.logging and not history.targets("kafka_answer_ms")
     if not _had_trigger(history, times) or lacks_probe:
@@ -215,22 +219,19 @@ def decided_at_s(history: History, times: RunTimes) -> float | None:
     trigger_end_s = _trigger_end_s(history, times)
     if trigger_end_s is None:
         return None
-
     cause_end = _find_cause_end(history, times, trigger_end_s)
-    if cause_end is None:
-        return None
-    return cause_end.at_s + history.experiment.metastable_after_s
+    return cause_end.at_s + history.experiment.metastable_after_s if cause_end else None
 
 
 def fired_platform_links(links: Sequence[LinkResult]) -> list[LinkResult]:
     """Return the results of the platform links that fired."""
     fired = [result for result in links if result.status == "fired"]
-    return [result for result in fired if result.link in LINKS_THAT_MUST_RECOVER]
+    return [result for result in fired if is_platform_link(result.link)]
 
 
 def first_failure_s(links: Sequence[LinkResult]) -> float | None:
     """Return when the first platform link fired, or None if none did."""
-    fired_at_s = [result.fired_at_s for result in links if result.link in LINKS_THAT_MUST_RECOVER]
+    fired_at_s = [result.fired_at_s for result in links if is_platform_link(result.link)]
     return min((at_s for at_s in fired_at_s if at_s is not None), default=None)
 
 
@@ -245,7 +246,7 @@ LINK = Link(
     short="no calm",
     measure="links from 3 on still out of their steady range after the cause is gone",
     unit="links",
-    causes=LINKS_THAT_MUST_RECOVER,
-    check=None,
+    causes=tuple(filter(is_platform_link, range(LINK_NUMBER_MAX + 1))),
+    check=None,  # The judge calls `check` last, because it takes the other links' results.
     describe=None,
 )

@@ -2,7 +2,8 @@
 
 The link *fires* if a node is *starved* of CPU, or if its runtime is *blocked* although it has CPU.
 Otherwise it is *quiet*. `lab.checkers.starvation` finds these nodes, and this module reports the
-trouble that began first. The *lease gap* is the time since a kubelet's last heartbeat.
+trouble that began first. The *lease gap* is the time since a kubelet's last heartbeat, and *CRI* is
+the runtime's API. The *flood* of delayed logs begins when the last fault is healed.
 """
 
 from collections.abc import Collection
@@ -72,10 +73,10 @@ def _collect_evidence(
         "cri_latency_ms_peak": peak_value(samples.later_cri_calls(times)),
     }
 
-    if shares := system_cpu_shares(history, times):
-        evidence["system_services_share"] = shares
-    if margin := tightest_cpu_margin(history, times):
-        evidence["margin"] = margin
+    if share_by_node := system_cpu_shares(history, times):
+        evidence["system_services_share"] = share_by_node  # How much of their usual CPU they kept.
+    if least_protected := tightest_cpu_margin(history, times):
+        evidence["margin"] = least_protected._asdict()
     return evidence
 
 
@@ -88,14 +89,15 @@ def _starved_result(
 ) -> LinkResult:
     fired_at_s, first_node = min((at_s, node) for node, at_s in starved_since.items())
 
-    gaps = samples.lease_gaps
-    starved_gaps = [gap for gap in samples_after_steady(gaps, times) if gap.target in starved_since]
+    starved_gaps = [gap for gap in samples.lease_gaps if gap.target in starved_since]
     healthy_gap_s = max(MISSED_RENEWAL_GAP_S, measurement.steady.high)
-    recovered_at_s = recovery_time_s(starved_gaps, healthy_gap_s, fired_at_s)
+    later_gaps = samples_after_steady(starved_gaps, times)
+    recovered_at_s = recovery_time_s(later_gaps, healthy_gap_s, fired_at_s)
 
-    nodes = _describe_starved_count(history, starved_since, len({gap.target for gap in gaps}))
+    nodes = _describe_starved_count(history, starved_since, samples)
     longest_gap_s = measurement.peak or 0
-    verb = "starved" if longest_gap_s >= LEASE_S else "ran short of CPU"
+    has_lease_expired = longest_gap_s >= LEASE_S
+    verb = "starved" if has_lease_expired else "ran short of CPU"
     reason = f"{nodes} {verb}, {first_node} first; the longest lease gap was {longest_gap_s:.0f} s"
 
     shares = measurement.evidence.get("system_services_share")
@@ -105,9 +107,11 @@ def _starved_result(
     return measurement.fired(reason, fired_at_s, recovered_at_s)
 
 
-def _describe_starved_count(history: History, starved: Collection[str], sampled: int) -> str:
-    """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)"."""
-    # A large simulated run samples only a few of its nodes.
+def _describe_starved_count(
+    history: History, starved: Collection[str], samples: NodeSamples
+) -> str:
+    """Return "3 of 5 app nodes", or "3 of 5 sampled nodes (of 8,200)" for a large simulation."""
+    sampled = len({gap.target for gap in samples.lease_gaps})
     if history.is_simulated:
         total = len({event["node"] for event in history.events_of("node")})
         if total > sampled:
@@ -138,7 +142,10 @@ def _blocked_result(
 
 
 def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
-    """Return how much of its usual CPU the worst kubelet kept, if that explains the result."""
+    """Return how much of its usual CPU the worst kubelet kept in the flood, for the reports.
+
+    It is None if a runtime was blocked, all nodes had recovered before, or no kubelet lost any CPU.
+    """
     if "blocked" in result.evidence or not _lasted_into_flood(result.recovered_at_s, times):
         return None
 
@@ -148,7 +155,7 @@ def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
 
 
 def _lasted_into_flood(recovered_at_s: float | None, times: RunTimes) -> bool:
-    """Return whether the node had not recovered when the last fault was healed."""
+    """The CPU shares are measured in the flood, so they do not explain earlier trouble."""
     return not recovered_at_s or recovered_at_s > times.from_release_s
 
 
@@ -173,7 +180,7 @@ LINK = Link(
     unit="s",
     causes=(FLOOD_LINK,),
     sources=("lease_gap_s", "node_throttled_ratio", "cri_latency_ms"),
-    shown_if={
+    shown_if={  # These select the samples that `lab why` quotes. A missing value is never high.
         "lease_gap_s": lambda gap, _: (gap["value"] or 0) > MISSED_RENEWAL_GAP_S,
         "node_throttled_ratio": lambda ratio, _: (ratio["value"] or 0) >= THROTTLED_RATIO_MIN,
         "cri_latency_ms": _is_slow_cri_call,

@@ -2,7 +2,7 @@
 
 A node is *lost* while its Ready condition is False or Unknown. The link *fires* at the first loss,
 because Kubernetes has already waited for a grace period, and is *quiet* without one. A fault that
-takes a node away on purpose *excuses* that loss, from its start until shortly after its heal.
+takes a node away on purpose has *injected* that loss, and *excuses* it until soon after its heal.
 """
 
 from collections import defaultdict
@@ -17,7 +17,7 @@ from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
 from lab.history.history import Event, History
-from lab.history.planned_losses import RETURN_S_MAX, find_planned_losses
+from lab.history.planned_losses import RETURN_S_MAX, PlannedLoss, find_planned_losses
 
 NAMED_NODES_MAX = 10
 """A sentence can name all nodes of the lab, but not the thousands of a simulated cluster."""
@@ -50,15 +50,15 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
 
     losses = _unexcused_losses(history, intervals, times.steady_end_s)
-    injected_nodes = [node for loss in find_planned_losses(history) for node in loss.nodes]
-    injected_nodes = list(dict.fromkeys(injected_nodes))
+    injected_nodes = _nodes_taken_by_faults(history)
+    node_count = len(intervals)
 
-    steady = SteadyRange(low=0, high=0, n=len(intervals))
+    steady = SteadyRange(low=0, high=0, n=node_count)  # Normally, none of the nodes is lost.
     evidence = _collect_evidence(losses, injected_nodes, times)
     measurement = Measurement(LINK, steady, _most_nodes_lost_at_once(losses), evidence)
 
     if losses:
-        reason = _fired_reason(history, losses, injected_nodes, len(intervals))
+        reason = _fired_reason(history, losses, injected_nodes, node_count)
         fired_at_s = min(node_losses[0].begin_s for node_losses in losses.values())
         last_end_s = max(loss.end_s for loss in _all_intervals(losses))
         recovered_at_s = last_end_s if last_end_s < times.end_s else None
@@ -67,7 +67,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if injected_nodes:
         names = join_names(injected_nodes)
         return measurement.quiet(f"no node was lost besides {names}, whose loss was injected")
-    return measurement.quiet(f"all {len(intervals)} nodes stayed Ready")
+    return measurement.quiet(f"all {node_count} nodes stayed Ready")
 
 
 def ready_intervals(history: History, end_s: float) -> IntervalsByNode:
@@ -91,8 +91,11 @@ def ready_intervals(history: History, end_s: float) -> IntervalsByNode:
 
 
 def _was_ready(states: Sequence[ReadyInterval], times: RunTimes) -> bool:
-    """Return whether a node was Ready at any time before the steady phase ended."""
     return any(not state.is_lost and state.begin_s < times.steady_end_s for state in states)
+
+
+def _nodes_taken_by_faults(history: History) -> list[str]:
+    return list(dict.fromkeys(node for loss in find_planned_losses(history) for node in loss.nodes))
 
 
 def _unexcused_losses(
@@ -107,14 +110,18 @@ def _unexcused_losses(
             if not state.is_lost or state.begin_s < since_s:
                 continue
 
-            # If a fault excuses the start of the loss, only the time after that excuse counts.
-            begin_s = state.begin_s
-            for planned in planned_losses:
-                if planned.excuses(node, begin_s):
-                    begin_s = planned.excused_until_s
+            begin_s = _end_of_excuse_s(planned_losses, node, state.begin_s)
             if begin_s <= state.end_s:
                 losses.setdefault(node, []).append(replace(state, begin_s=begin_s))
     return losses
+
+
+def _end_of_excuse_s(planned_losses: Sequence[PlannedLoss], node: str, at_s: float) -> float:
+    """Return the first moment from `at_s` on that no fault excuses. The faults must be sorted."""
+    for planned in planned_losses:
+        if planned.excuses(node, at_s):
+            at_s = planned.excused_until_s
+    return at_s
 
 
 def _all_intervals(intervals: IntervalsByNode) -> list[ReadyInterval]:
@@ -161,10 +168,10 @@ def _fired_reason(
         reason += f" besides {join_names(excused)}, whose loss was injected"
     reason += f": {join_names(list(lost_nodes))}"
 
-    overdue = [node for node in injected_nodes if node in lost_nodes]
-    if overdue:
+    lost_outside_fault = [node for node in injected_nodes if node in lost_nodes]
+    if lost_outside_fault:
         reason += (
-            f"; the fault excuses {join_names(overdue)} only from its start "
+            f"; the fault excuses {join_names(lost_outside_fault)} only from its start "
             f"until {RETURN_S_MAX:g} s after its heal"
         )
     return reason

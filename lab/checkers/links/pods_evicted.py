@@ -13,8 +13,8 @@ from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
+    Series,
     peak_after_steady,
-    present_values,
     samples_after_steady,
     series_percentile,
     steady_peak,
@@ -31,6 +31,7 @@ from lab.history.pod_changes import is_eviction
 
 RECOVERED_PODS_SHARE = 0.95
 """A recovery needs this share of the steady pods, because two of 50 pods may just be restarting."""
+REPLACEMENTS_PREFIX = ", and then "
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,9 +49,7 @@ class OriginalPods:
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire at the first evicted pod, because in the lab only a lost node causes evictions."""
     counter = history.samples("evictions_total")
-    steady_counts = steady_values(counter, times)
-    later_counts = samples_after_steady(counter, times)
-    if not present_values(later_counts) and history.first_event("pod") is None:
+    if peak_after_steady(counter, times) is None and history.first_event("pod") is None:
         return LINK.result("unknown", "no pod events were recorded")
 
     evicted_at_s = eviction_times_s(history, times)
@@ -60,7 +59,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
         "evicted": evictions,
         "pods": _steady_pod_count(history, times),
         "pods_at_first_eviction": originals.total,
-        "share": originals.evicted_share,
+        "share": originals.evicted_share,  # Unlike "evicted", this leaves out the replacements.
     }
 
     # If a fault took nodes away first, it is the cause, and no earlier link needs to have fired.
@@ -68,16 +67,20 @@ def check(history: History, times: RunTimes) -> LinkResult:
     if faults := _faults_that_took_nodes(history, until_s=first_eviction_s):
         evidence["faults"] = faults
 
-    steady = SteadyRange(low=0, high=0, n=max(1, len(steady_counts)))
+    steady = SteadyRange(low=0, high=0, n=max(1, len(steady_values(counter, times))))
     measurement = Measurement(LINK, steady, float(evictions), evidence)
     if not evictions:
         return measurement.quiet("no pod was evicted")
 
-    count_before = max(steady_counts, default=0)
-    counted_at_s = [at_s for at_s, count in timed_values(later_counts) if count > count_before]
-    fired_at_s = min([*evicted_at_s.values(), *counted_at_s])
+    fired_at_s = min([*evicted_at_s.values(), *_counted_at_s(counter, times)])
     recovered_at_s = _recovered_at_s(history, times, fired_at_s)
     return measurement.fired(_fired_reason(evictions, originals), fired_at_s, recovered_at_s)
+
+
+def _counted_at_s(counter: Series, times: RunTimes) -> list[float]:
+    count_before = steady_peak(counter, times)
+    later_counts = timed_values(samples_after_steady(counter, times))
+    return [at_s for at_s, count in later_counts if count > count_before]
 
 
 def _faults_that_took_nodes(history: History, until_s: float) -> list[str]:
@@ -105,6 +108,7 @@ def count_original_pods(history: History, times: RunTimes) -> OriginalPods:
     originals = {pod for pod, change in last_changes.items() if change != "deleted"}
     if originals:
         evicted = len(originals.intersection(evicted_at_s))
+        # The events may not cover every pod that ran.
         return OriginalPods(evicted, total=max(steady_count, len(originals)))
 
     # Without earlier events, an original pod cannot be told from a replacement.
@@ -112,13 +116,11 @@ def count_original_pods(history: History, times: RunTimes) -> OriginalPods:
 
 
 def _steady_pod_count(history: History, times: RunTimes) -> int:
-    """Return the median number of running pods, or without samples the experiment's number."""
     running = series_percentile(steady_samples(history.samples("pods_running"), times), 0.5)
     return int(history.experiment.workload.pods if running is None else running)
 
 
 def _count_evictions(history: History, times: RunTimes) -> int:
-    """Return the number of evictions by the events or by the counter, whichever is higher."""
     counter = history.samples("evictions_total")
     final_count = peak_after_steady(counter, times)
     increase = 0 if final_count is None else int(final_count - steady_peak(counter, times))
@@ -131,12 +133,11 @@ def _fired_reason(evictions: int, originals: OriginalPods) -> str:
 
     reason = f"{evicted:,} of {originals.total:,} pods were evicted"
     if evictions > evicted:
-        reason += f", and then {pluralize(evictions - evicted, 'replacement')}"
+        reason += REPLACEMENTS_PREFIX + pluralize(evictions - evicted, "replacement")
     return reason
 
 
 def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> float | None:
-    """Return the time from which enough pods run and no more are evicted, if there is one."""
     running = history.samples("pods_running")
     steady = steady_range(running, times)
     if steady is None:
@@ -152,7 +153,7 @@ def _recovered_at_s(history: History, times: RunTimes, fired_at_s: float) -> flo
 
 def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
     """Shorten "9 of 50 pods were evicted, and then 2 replacements" to its first clause."""
-    return result.reason.partition(", and then")[0]
+    return result.reason.partition(REPLACEMENTS_PREFIX)[0]
 
 
 LINK = Link(

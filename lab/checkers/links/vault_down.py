@@ -2,6 +2,7 @@
 
 One of Vault's instances is active, and the others stand by. The link *fires* if no instance is
 active, if an instance becomes sealed, or if several logins in a row fail. Otherwise it is *quiet*.
+The first and the last are an *outage*, since a sealed standby alone does not affect the users.
 
 The *silence* is the time since a health check last found an active instance. A *streak* is the
 number of logins that have failed in a row.
@@ -10,19 +11,20 @@ number of logins that have failed in a row.
 from collections.abc import Iterator
 from functools import partial
 from http import HTTPStatus
-from itertools import pairwise
-from typing import Any
+from itertools import groupby, pairwise
+from typing import Any, NamedTuple
 
 from lab.checkers.conditions import (
     Condition,
     consecutive_failures,
+    describe_first_condition,
     is_unanswered,
     judge_conditions,
     passed_age_at_s,
 )
 from lab.checkers.links.link_numbers import CONSUL_LINK, GOSSIP_LINK, STARVATION_LINK, VAULT_LINK
 from lab.checkers.onset import turned_bad_at_s
-from lab.checkers.periods import Period, merge_periods
+from lab.checkers.periods import Period, length_s, merge_periods
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
@@ -49,10 +51,20 @@ NO_ACTIVE_INSTANCE_S = 6
 """This silence fires the link. It is longer than a missed sample, and shorter than a failover,
 which waits for Consul's lock delay of 15 s."""
 RECOVERED_SILENCE_S_MAX = NO_ACTIVE_INSTANCE_S * 2 / 3
+"""A recovery needs a silence that is clearly below the one that fires."""
+CHECK_GAP_S = NO_ACTIVE_INSTANCE_S
+"""A pause of this length between two checks would fire the link by itself, so it is a gap."""
+FAILED_CHECK_GAP_S = 2 * CHECK_GAP_S
+"""A time-out delays its sample, so a failed check may follow a longer pause."""
 SEALED_S_MIN = 2
 """An instance must be sealed for two samples. Only a restart or Vault itself seals it."""
 FAILED_LOGINS_MIN = 3
 """Logins go to all instances in turn, so one bad instance cannot fail this many in a row."""
+
+
+class _Login(NamedTuple):
+    failures_in_a_row: float
+    period_s: Period  # It lasts until the next login.
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -97,8 +109,7 @@ def _split_at_gaps(health_checks: Series) -> Iterator[Series]:
         if health.reason_code == ReasonCode.PROBE_FAILED:
             continue
 
-        # A time-out delays its sample, so a longer pause before it is still no gap.
-        gap_s_min = 2 * NO_ACTIVE_INSTANCE_S if health.value is None else NO_ACTIVE_INSTANCE_S
+        gap_s_min = FAILED_CHECK_GAP_S if health.value is None else CHECK_GAP_S
         if stretch and health.at_s - stretch[-1].at_s >= gap_s_min:
             yield stretch
             stretch = []
@@ -116,7 +127,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
         recovery_threshold=RECOVERED_SILENCE_S_MAX,
         description="no instance was active for up to {peak} s",
         summary="no Vault instance was active for up to {peak} s",
-        began_at_s=partial(_active_instance_lost_at_s, history.samples("vault_health_code")),
+        find_onset_s=partial(_active_instance_lost_at_s, history.samples("vault_health_code")),
         explained_by=causes,
     )
     sealed_instance = Condition(
@@ -134,14 +145,15 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
         recovery_threshold=0,
         description="up to {peak} logins in a row failed",
         summary="up to {peak} logins to Vault failed in a row",
-        began_at_s=partial(_first_failed_login_at_s, attempted_samples(history, "vault_login_ms")),
+        find_onset_s=partial(
+            _first_failed_login_at_s, attempted_samples(history, "vault_login_ms")
+        ),
         explained_by=causes,
     )
     return [no_active_instance, sealed_instance, failed_logins]
 
 
 def _later_seal_states(history: History, times: RunTimes) -> list[Sample]:
-    """Return the later samples of the instances that were unsealed in the steady phase."""
     states = history.samples("vault_sealed")
     sealed_before = {state.target for state in steady_samples(states, times) if state.value}
     later_states = samples_after_steady(states, times)
@@ -152,21 +164,20 @@ def _later_login_streaks(history: History, times: RunTimes) -> list[Sample]:
     return samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
 
 
-def _active_instance_lost_at_s(health_checks: Series, silence: Sample) -> float:
-    """Return when the active instance first failed a check, or the silence passed its threshold."""
-    lost_at_s = passed_age_at_s(silence, NO_ACTIVE_INSTANCE_S)
+def _active_instance_lost_at_s(health_checks: Series, firing_sample: Sample) -> float:
+    """Return when the silence passed its threshold or, if earlier, the active instance failed."""
+    onsets_s = [passed_age_at_s(firing_sample, NO_ACTIVE_INSTANCE_S)]
 
-    earlier = [health for health in health_checks if health.at_s < silence.at_s]
+    until_s = firing_sample.at_s
+    earlier = [health for health in health_checks if health.at_s < until_s]
     active = [health for health in earlier if health.value == ACTIVE_STATUS]
-    if not active:
-        return lost_at_s
-
-    last_active = active[-1]
-    for health in health_checks:
-        has_failed = health.target == last_active.target and health.value != ACTIVE_STATUS
-        if has_failed and last_active.at_s < health.at_s <= silence.at_s:
-            lost_at_s = min(lost_at_s, _check_ended_at_s(health))
-    return lost_at_s
+    if active:
+        last_active = active[-1]
+        for health in health_checks:
+            has_failed = health.target == last_active.target and health.value != ACTIVE_STATUS
+            if has_failed and last_active.at_s < health.at_s <= until_s:
+                onsets_s.append(_check_ended_at_s(health))
+    return min(onsets_s)
 
 
 def _check_ended_at_s(health: Sample) -> float:
@@ -176,15 +187,14 @@ def _check_ended_at_s(health: Sample) -> float:
     return health.at_s
 
 
-def _first_failed_login_at_s(logins: Series, streak: Sample) -> float:
-    """Return when the first of the failed logins that make up the `streak` ended."""
-    earlier = [login for login in logins if login.at_s <= streak.at_s]
+def _first_failed_login_at_s(logins: Series, firing_sample: Sample) -> float:
+    earlier = [login for login in logins if login.at_s <= firing_sample.at_s]
     failed = [login for login in earlier if login.value is None]
 
-    # Several logins can have the same time, so the streak may already be longer than needed.
-    at_same_time = sum(login.at_s == streak.at_s for login in failed)
-    streak_length = max(FAILED_LOGINS_MIN, at_same_time)
-    return min(turned_bad_at_s(login) for login in failed[-streak_length:])
+    # One call of the probe can collect many logins, which have the same time and all count.
+    simultaneous = sum(login.at_s == firing_sample.at_s for login in failed)
+    last_failed = failed[-max(FAILED_LOGINS_MIN, simultaneous) :]
+    return min(turned_bad_at_s(login) for login in last_failed)
 
 
 def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
@@ -210,21 +220,20 @@ def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
 
 def _failed_login_periods(history: History, times: RunTimes) -> list[Period]:
     """Return the time from each login of a long enough streak until the next login."""
-    end_of_run = Sample(times.end_s, None)
+    counts = timed_values(_later_login_streaks(history, times))
+    logins = [
+        _Login(failures, period_s=(at_s, next_s))
+        for (at_s, failures), (next_s, _) in pairwise([*counts, (times.end_s, 0)])
+    ]
 
     periods_s = []
-    unconfirmed_s: list[Period] = []  # The periods of a streak that is still too short.
-    for streak, following in pairwise([*_later_login_streaks(history, times), end_of_run]):
-        if not streak.value:
-            unconfirmed_s = []
-            continue
+    for _, group in groupby(logins, key=lambda login: login.failures_in_a_row > 0):
+        streak = list(group)
+        if streak[-1].failures_in_a_row >= FAILED_LOGINS_MIN:
+            periods_s += [login.period_s for login in streak]
 
-        if following.at_s - streak.at_s <= UNSEEN_S_MAX:  # Nothing is known about a longer gap.
-            unconfirmed_s.append((streak.at_s, following.at_s))
-        if streak.value >= FAILED_LOGINS_MIN:
-            periods_s += unconfirmed_s
-            unconfirmed_s = []
-    return periods_s
+    # Nothing is known about a long time without logins.
+    return [period_s for period_s in periods_s if length_s(period_s) <= UNSEEN_S_MAX]
 
 
 def _collect_evidence(history: History, times: RunTimes, last_check_s: float) -> dict[str, Any]:
@@ -247,16 +256,15 @@ def _collect_evidence(history: History, times: RunTimes, last_check_s: float) ->
     return evidence
 
 
-def _describe_outage(result: LinkResult, _: RunTimes) -> str:
+def _describe_outage(result: LinkResult, times: RunTimes) -> str:
     outage_s = result.evidence.get("outage_s")
     if not outage_s:
-        return str(result.evidence.get("first_condition", result.reason))
+        return describe_first_condition(result, times)
 
     length = f"{outage_s:.0f}{NBSP}s"
     if result.evidence.get("down_at_end"):
         length = f"at least {length}"
 
-    # Vault only counts as down if a login failed.
     if result.evidence["logins_failed_after"]:
         return f"Vault was down for {length}"
     return f"Vault had no active instance for {length}"
@@ -274,6 +282,7 @@ LINK = Link(
     measure="seconds since a Vault instance was last active",
     unit="s",
     # Vault loses its lock if Consul is slow, or marks the member with Vault's session as failed.
+    # These causes set the allowed order of the links. The conditions name the one to report.
     causes=(STARVATION_LINK, GOSSIP_LINK, CONSUL_LINK),
     needs_probe_for="vault_health_code",
     sources=("vault_health_code", "vault_login_ms"),

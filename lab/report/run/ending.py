@@ -1,8 +1,9 @@
 """Writes the clause that ends a run's summary: whether the system recovered, and when."""
 
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links.metastable import LINKS_THAT_MUST_RECOVER, first_failure_s, had_fault
-from lab.checkers.recovery import measure_recovery, platform_conditions, was_stopped_early
+from lab.checkers.links.link_numbers import is_platform_link
+from lab.checkers.links.metastable import first_failure_s, had_fault
+from lab.checkers.recovery import measure_recovery, platform_requirements, was_stopped_early
 from lab.checkers.run_times import RunTimes
 from lab.checkers.sight import UNSEEN_AT_END
 from lab.checkers.verdict import Verdict
@@ -69,7 +70,7 @@ def _describe_remaining_problems(history: History, verdict: Verdict) -> str:
     """Name the links that had not recovered, or else the unmet conditions of a recovery."""
     subjects = []
     for result in verdict.links:
-        had_to_recover = result.status == "fired" and result.link in LINKS_THAT_MUST_RECOVER
+        had_to_recover = result.status == "fired" and is_platform_link(result.link)
         was_seen_down = result.recovered_at_s is None and UNSEEN_AT_END not in result.evidence
         if had_to_recover and was_seen_down:
             subjects.append(SUBJECT_BY_LINK.get(result.link, f"link {result.link}"))
@@ -77,6 +78,6 @@ def _describe_remaining_problems(history: History, verdict: Verdict) -> str:
         return f"{join_with_and(subjects)} had not returned to normal"
 
     times = RunTimes.from_history(history)
-    conditions = platform_conditions(history, times) if times else {}
-    unmet = [problem for problem, met_since_s in conditions.items() if met_since_s is None]
-    return join_with_and([problem.clause for problem in unmet if not problem.is_gap])
+    requirements = platform_requirements(history, times) if times else []
+    unmet = [requirement for requirement in requirements if requirement.met_since_s is None]
+    return join_with_and([requirement.problem for requirement in unmet if not requirement.is_gap])

@@ -8,7 +8,7 @@ which shows when the figure came near its bound.
 from dataclasses import replace
 from itertools import groupby
 
-from lab.checkers.limit_samples import limited_samples
+from lab.checkers.limit_samples import samples_for_limit
 from lab.checkers.limits import LimitResult, checked_period_s, judged_value
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value, present_values
@@ -32,7 +32,7 @@ def limit_curve(
     if period_s is None:
         return None
 
-    samples = limited_samples(limit.definition, history, times, period_s)
+    samples = samples_for_limit(limit.definition, history, times, period_s)
     if limit.definition.is_counter:
         _, end_s = period_s
         points = _counter_corners(samples, end_s)

@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
-from lab.checkers.consul_latency import slowest_p99
+from lab.checkers.consul_latency import worst_p99_chart
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.deploys_failed import started_deploys
@@ -41,7 +41,7 @@ from lab.checkers.series import (
     present_values,
     samples_after_steady,
 )
-from lab.checkers.system_cpu import least_cpu_shares
+from lab.checkers.system_cpu import worst_share_over_time
 from lab.core.formatting import NBSP, number, offset, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
@@ -191,7 +191,7 @@ class Overview:
         return replace(row, figure=number(peak_bytes, "B"), note="peak of the backlog")
 
     def _cpu_row(self) -> Row | None:
-        shares = self._on_axis(least_cpu_shares(self.history, self._times))
+        shares = self._on_axis(worst_share_over_time(self.history, self._times))
         if not shares:
             return None
         curve = linear_curve(shares, self.time, "good", "share", top=1)
@@ -313,7 +313,7 @@ class Overview:
         if threshold_ms := self._figures.consul_ms_p99_threshold:
             threshold = ThresholdLine(threshold_ms, f"threshold {number(threshold_ms, 'ms')}")
         steady_ms = self._figures.consul_ms_p99_steady
-        p99s = self._on_axis(slowest_p99(self.history, self._times))
+        p99s = self._on_axis(worst_p99_chart(self.history, self._times))
         curve = latency_curve(p99s, self.time, threshold, steady_ms)
         row = Row("consul", "Consul's read p99", curve=curve)
 

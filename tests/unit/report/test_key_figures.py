@@ -6,7 +6,7 @@ import re
 import pytest
 from prometheus_client.openmetrics.parser import text_string_to_metric_families
 
-from lab.checkers.consul_latency import slowest_p99
+from lab.checkers.consul_latency import worst_p99_chart
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, samples_after_steady
@@ -90,7 +90,7 @@ def test_consuls_p99_is_the_same_everywhere(run, exported, outputs):
     assert f"6 Consul slow {peak} {peak}" in outputs["diff"]
     times = RunTimes.from_history(run.history)
     assert (
-        peak_value(samples_after_steady(slowest_p99(run.history, times), times))
+        peak_value(samples_after_steady(worst_p99_chart(run.history, times), times))
         == exported["link_peak", "6"]
     )
 
