@@ -12,7 +12,7 @@ from pydantic import Field
 from lab.checkers.links import log_flood
 from lab.checkers.links.link_numbers import FLOOD_LINK
 from lab.checkers.log_backlog import total_backlog, trend_samples
-from lab.checkers.periods import Period, length_s, merge_periods
+from lab.checkers.periods import Period, length_s
 from lab.checkers.result import LinkResult, VerdictPart, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import covered_time_s, fit_line, samples_between, timed_values
@@ -90,7 +90,16 @@ def measure_quota(
 def _throttled_periods_s(delays: Sequence[tuple[float, float]], end_s: float) -> list[Period]:
     """Return when producers waited. A delay counts in full, even if the next sample is 0."""
     waits_s = [(at_s, min(at_s + delay_s, end_s)) for at_s, delay_s in delays if delay_s > 0]
-    return merge_periods(waits_s, gap_s=THROTTLE_GAP_S_MAX)
+
+    # `merge_periods` rounds a pause of exactly the maximum otherwise, and would change verdicts.
+    periods_s = waits_s[:1]
+    for begin_s, until_s in waits_s[1:]:
+        last_begin_s, last_until_s = periods_s[-1]
+        if begin_s - last_until_s <= THROTTLE_GAP_S_MAX:
+            periods_s[-1] = (last_begin_s, max(last_until_s, until_s))
+        else:
+            periods_s.append((begin_s, until_s))
+    return periods_s
 
 
 def _estimate_catch_up_s(history: History, times: RunTimes, returned_s: float) -> float | None:

@@ -94,3 +94,16 @@ def test_a_long_delay_counts_in_full_and_a_pause_between_delays_does_not():
 
 def test_a_run_without_a_quota_stores_none():
     assert '"quota"' not in contained().verdict().to_json()
+
+
+# In floating point, 128.3 - 113.3 is a little over 15, although 113.3 + 15 equals 128.3.
+@pytest.mark.parametrize(
+    ("first_s", "second_s", "throttled_s"), [(112, 128, 17), (112, 128.5, 2), (112.3, 128.3, 2)]
+)
+def test_a_pause_of_up_to_15_s_counts_as_throttled_and_is_rounded_as_in_stored_verdicts(
+    first_s, second_s, throttled_s
+):
+    story = contained().add(5, "quota", change="set", bytes_per_s=1700, normal_bytes_per_s=1000)
+    for at_s in (first_s, second_s):
+        story.add(at_s, "sample", series="kafka_throttle_s", target="producers", value=1.0)
+    assert story.verdict().quota.throttled_s == throttled_s
