@@ -153,7 +153,8 @@ def _orderly_absences_s(history: History) -> list[Period]:
     """Return the periods in which a member was gone after an orderly departure.
 
     An unplanned departure is churn for `CHURN_WINDOW_S`, so its absence begins only after that. A
-    member that leaves at 100 s and rejoins at 150 s has the absence (120, 150).
+    member that leaves at 100 s and rejoins at 150 s has the absence (120, 150), and none if it
+    rejoins at 110 s.
     """
     absences_s: list[Period] = []
     absent_from_s: dict[str, float] = {}  # The absences that have not ended yet, by member.
@@ -161,15 +162,13 @@ def _orderly_absences_s(history: History) -> list[Period]:
         member = change.event["member"]
         at_s = change.event.at_s
 
-        # Any change of the member ends its absence, or cancels one that has yet to begin.
-        earlier_begin_s = absent_from_s.pop(member, None)
-        if earlier_begin_s is not None and earlier_begin_s <= at_s:
-            absences_s.append((earlier_begin_s, at_s))
-
         if change.is_orderly_departure:
             begin_s = at_s if change.is_planned else at_s + CHURN_WINDOW_S
-            if earlier_begin_s is not None:  # It was gone already, as when "left" follows "failed".
-                begin_s = min(begin_s, earlier_begin_s)
-            absent_from_s[member] = begin_s
+            # If it is gone already, as when "left" follows "failed", the same absence goes on.
+            absent_from_s[member] = min(begin_s, absent_from_s.get(member, begin_s))
+        elif member in absent_from_s:
+            begin_s = absent_from_s.pop(member)
+            if begin_s <= at_s:
+                absences_s.append((begin_s, at_s))
 
     return absences_s + [(begin_s, math.inf) for begin_s in absent_from_s.values()]

@@ -2,6 +2,9 @@
 
 import pytest
 
+from lab.checkers.members import lost_share, steady_pool_size
+from lab.checkers.run_times import RunTimes
+from lab.checkers.series import present_values, samples_between
 from tests.support.histories import APP_NODES, END, PODS, between, constant, platform
 
 NODE = APP_NODES[0]
@@ -156,3 +159,15 @@ def test_the_servers_fire_the_link_when_no_pod_is_left_to_ask(latency_ms, words)
     assert (result.status, words in result.reason) == ("fired", True)
     assert 146 <= result.fired_at_s <= 150
     assert 200 < result.recovered_at_s <= 220
+
+
+@pytest.mark.parametrize("second_s", [110, 150])
+def test_a_member_that_departs_twice_does_not_hide_another_lost_member(second_s):
+    story = platform().members(["old"], 100, "left").members(["old"], second_s, "left")
+    story.members(["lost"], 124, "failed")
+    story.during("members_left", "pool", (100, END), 1, 0)
+    history = story.during("members_failed", "pool", (124, END), 1, 0).history()
+
+    times = RunTimes.from_history(history)
+    shares = present_values(samples_between(lost_share(history, times), 126, 200))
+    assert set(shares) == {1 / steady_pool_size(history, times)}
