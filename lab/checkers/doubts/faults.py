@@ -91,7 +91,8 @@ def node_not_back(run: MeasuredRun) -> Iterator[Finding]:
 
     for node, healed_s in healed_at_s.items():
         waited_s = run.times.end_s - healed_s
-        if intervals[node][-1].is_lost and waited_s >= RETURN_WATCHED_S_MIN:
+        is_still_lost = node in intervals and intervals[node][-1].is_lost
+        if is_still_lost and waited_s >= RETURN_WATCHED_S_MIN:
             yield Finding(
                 f"{node} was still not Ready {waited_s:.0f} s after its fault was healed: "
                 "raise recovery_s, or read its kubelet's log"

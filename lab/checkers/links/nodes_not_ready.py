@@ -71,12 +71,13 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
 
 def ready_intervals(history: History, end_s: float) -> IntervalsByNode:
-    """Return each node's states up to `end_s`. The nodes are sorted by name."""
+    """Return each node's states before `end_s`, if it has any. The nodes are sorted by name."""
     changes_by_node: defaultdict[str, list[Event]] = defaultdict(list)
     for event in history.events_of("node"):
+        if event.at_s >= end_s:
+            continue
         changes = changes_by_node[event["node"]]
-        is_new_state = not changes or changes[-1]["ready"] != event["ready"]
-        if is_new_state and event.at_s < end_s:
+        if not changes or changes[-1]["ready"] != event["ready"]:
             changes.append(event)
 
     # Each state lasts until the next change, and the last one until `end_s`.

@@ -3,8 +3,9 @@
 import pytest
 
 from lab.backends.judging import exit_code_of
+from lab.checkers.links.nodes_not_ready import ready_intervals
 from lab.report.run.sentence import summarize_run
-from tests.support.histories import APP_NODES, OUTAGE, baseline
+from tests.support.histories import APP_NODES, END, OUTAGE, baseline
 
 NODE, OTHER = APP_NODES[3], APP_NODES[0]
 HEALED_S = OUTAGE + 45
@@ -94,3 +95,18 @@ def test_the_summary_tells_the_failover_of_a_fault_that_it_does_not_know():
     assert summary.startswith(
         "Node worker5 was stopped for 44 s. Kubernetes marked it NotReady after 14 s"
     )
+
+
+@pytest.mark.parametrize("first_event_s", [200, 201])
+def test_a_node_has_no_states_before_its_first_event(first_event_s):
+    history = baseline().add(first_event_s, "node", node="late", ready="True").history()
+    intervals = ready_intervals(history, end_s=200)
+    assert "late" not in intervals
+    assert intervals[NODE][-1].end_s == 200
+
+
+def test_a_node_that_first_appears_after_the_run_crashes_no_check():
+    story = taken_away("nodes-stopped").drop_kind("node", node=NODE)
+    verdict = story.add(END + 1, "node", node=NODE, ready="True").verdict()
+    assert verdict.link(3).as_measured().status == "quiet"
+    assert "crashed-check" not in [doubt.name for doubt in verdict.doubts]
