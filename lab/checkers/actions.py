@@ -4,8 +4,8 @@ An action is taken by hand, or is a step of the experiment's runbook. A runbook 
 for an earlier step, or for a *link*, which is a numbered stage of the failure, to fire.
 
 An action writes one event for each `change` of its state. A successful one has "started",
-"witnessed" (its effect was measured), "released" (undoing it began) and "ended". It has "failed"
-if it could not start, or if its effect could not be measured.
+"witnessed" (its effect was measured), "released" (undoing it began) and "ended". The event "failed"
+means that it could not start, or that its effect could not be measured.
 """
 
 from collections import defaultdict
@@ -19,7 +19,7 @@ from lab.history.experiment import StoredStep
 from lab.history.history import Event, History
 
 ActionStatus = Literal["effective", "no effect", "failed", "not started"]
-"""A started action has "no effect" unless one was measured. One that could not start "failed"."""
+"""An action has "failed" only if it could not start. Once started, it has "no effect" at worst."""
 
 _WORDS_BY_FAILED_STATUS = {
     "not started": "never started",
@@ -68,11 +68,11 @@ def action_results(history: History, fired_links: Collection[int] = ()) -> list[
     attempts = [_read_attempt(events) for events in events_by_action.values()]
     results = [attempt for attempt in attempts if attempt is not None]
 
-    attempted = {result.step for result in results}
+    attempted_steps = {result.step for result in results if result.step is not None}
     steps = history.experiment.runbook
     for index, step in enumerate(steps):
-        if index not in attempted:
-            reason = _why_not_started(step, steps[:index], attempted, fired_links)
+        if index not in attempted_steps:
+            reason = _why_not_started(step, steps[:index], attempted_steps, fired_links)
             results.append(
                 ActionResult(action=step.action, step=index, status="not started", reason=reason)
             )
@@ -91,6 +91,7 @@ def _action_events(history: History) -> Iterator[Event]:
 
 
 def _read_attempt(events: Sequence[Event]) -> ActionResult | None:
+    """Read the events of one action. It is None if the action neither started nor failed."""
     started = _find_change(events, "started")
     failed = _find_change(events, "failed")
     first = started or failed
@@ -133,14 +134,14 @@ def _time_of_change_s(events: Sequence[Event], change: str) -> float | None:
 def _why_not_started(
     step: StoredStep,
     earlier_steps: Sequence[StoredStep],
-    attempted: Collection[int | None],
+    attempted_steps: Collection[int],
     fired_links: Collection[int],
 ) -> str:
     if step.after_link is not None and step.after_link not in fired_links:
         return f"its trigger, link {step.after_link}, never fired"
 
     awaited = _awaited_step(step, earlier_steps)
-    if awaited is not None and awaited not in attempted:
+    if awaited is not None and awaited not in attempted_steps:
         return f"it follows {earlier_steps[awaited].action}, which never started"
     return "the run ended before it was due"
 
@@ -180,7 +181,7 @@ def missed_action_reasons(actions: Sequence[ActionResult]) -> list[str]:
     Neither spoils the run. An earlier step may have prevented the trigger of a later one.
     """
     if inconclusive_reasons(actions):
-        return []  # The verdict already has these as doubts.
+        return []  # The verdict gives those reasons instead, which cover all steps that failed.
 
     return [
         f"action {result.action} {_WORDS_BY_FAILED_STATUS[result.status]}: {result.reason}"

@@ -26,7 +26,7 @@ REQUESTS_PER_GAP_MIN = 9.0
 UNOBSERVED_S_MAX = 10.0
 """A longer time without an `answers` event could hide a gap."""
 MISSING_POD = "(missing)"
-"""A replacement that was never created. Like any pod that does not run, it has no answers."""
+"""A replacement that was never created. It never answers, so its cluster does not recover."""
 
 _Outcome = Literal["unaffected", "recovered", "may have recovered", "not recovered"]
 """A cluster "may have recovered" if its trouble ended less than `recovery_stable_s` ago."""
@@ -127,10 +127,10 @@ def unknown_reasons(history: History, times: RunTimes) -> list[str]:
     if not _app_nodes_by_cluster(history):
         return []
 
-    observed_s = [event.at_s for event in times.judged_events(history, "answers")]
-    unobserved_s = max(map(length_s, _pauses_between(observed_s, times)))
-    if unobserved_s > UNOBSERVED_S_MAX:
-        return [f"the pods' answers were not observed for {unobserved_s:.0f} s"]
+    observation_times_s = [event.at_s for event in times.judged_events(history, "answers")]
+    longest_pause_s = max(map(length_s, _pauses_between(observation_times_s, times)))
+    if longest_pause_s > UNOBSERVED_S_MAX:
+        return [f"the pods' answers were not observed for {longest_pause_s:.0f} s"]
 
     if not any(event.at_s < times.steady_end_s for event in history.events_of("pod")):
         return ["the pods of the steady phase were not recorded"]
@@ -144,7 +144,7 @@ def unknown_reasons(history: History, times: RunTimes) -> list[str]:
 
 
 def _app_nodes_by_cluster(history: History) -> list[list[str]]:
-    """Return the nodes with pods of each cluster. A run with one cluster records none."""
+    """Return one list of app nodes for each cluster. A run with one cluster records none."""
     settings = history.header.get("settings") or {}
     return list(settings.get("app_nodes_by_cluster", ()))
 
@@ -159,8 +159,8 @@ def _follow_pods(
     followed = []
     for node, original in sorted((str(event.get("node")), event["pod"]) for event in running):
         chain = _take_chain(original, replacements)
-        answer_times = sorted(at_s for pod in chain for at_s in answer_times_by_pod.get(pod, ()))
-        pauses = _pauses_between(answer_times, times)
+        answer_times_s = sorted(at_s for pod in chain for at_s in answer_times_by_pod.get(pod, ()))
+        pauses = _pauses_between(answer_times_s, times)
         gaps_s = [pause for pause in pauses if length_s(pause) > POD_DOWN_AFTER_S]
 
         replaced_at_s = None
@@ -171,7 +171,7 @@ def _follow_pods(
 
 
 def _take_chain(original: str, replacements: dict[str, str]) -> list[str]:
-    """Return a pod and its successive replacements, which are removed from `replacements`."""
+    """Return a pod and its successive replacements. Each pair is used up, which rules out loops."""
     chain = [original]
     while chain[-1] in replacements:
         chain.append(replacements.pop(chain[-1]))
@@ -180,7 +180,7 @@ def _take_chain(original: str, replacements: dict[str, str]) -> list[str]:
 
 def _pair_replacements(events: Sequence[Event]) -> dict[str, str]:
     removals = [event for event in events if event["change"] in ("evicting", "failed", "deleted")]
-    removed = dict.fromkeys(event["pod"] for event in removals)
+    removed = dict.fromkeys(event["pod"] for event in removals)  # Each pod once, in order.
 
     # A ReplicaSet does not name the pairs, so they are matched in order.
     created = iter([event["pod"] for event in events if event["change"] == "created"])

@@ -22,7 +22,7 @@ NotReady after 20 s, and this leaves time for three such periods."""
 
 def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
     """Return whether the platform has been steady for `CALM_S`, and the backlog is draining."""
-    if any(link.status == "unknown" for link in links):
+    if any(link.status == "unknown" for link in links):  # An unmeasured link has no probe at all.
         return False
 
     requirements = recovery.platform_requirements(history, times)
@@ -38,10 +38,10 @@ def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> b
         return False
 
     is_backlog_measured = find_result(links, FLOOD_LINK).status != "unmeasured"
-    return not is_backlog_measured or _is_draining(history, times, links)
+    return not is_backlog_measured or _is_backlog_harmless(history, times, links)
 
 
-def _is_draining(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
+def _is_backlog_harmless(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
     growth = log_flood.growth_bytes_per_s(links)
     if growth is None or growth > 0:
         return False

@@ -78,17 +78,17 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
         agent_read_ms_p99_after_release=later_ms,
         agent_read_p99_ratio=p99_ratio,
         members_gone_share=members_gone_share,
-        members_gone_share_at_once=_most_gone_at_once(history, times),
+        members_gone_share_at_once=_peak_gone_share_above_baseline(history, times),
         met=all(minimums_reached),
     )
 
 
-def _most_gone_at_once(history: History, times: RunTimes) -> float | None:
+def _peak_gone_share_above_baseline(history: History, times: RunTimes) -> float | None:
     """Return the largest share of the pool that was gone, beyond that of the steady phase."""
     shares = timed_values(gone_share(history, times))
     # Members that were gone during the warm-up count as normal too.
-    steady_shares = [share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s]
+    normal_shares = [share for at_s, share in shares if times.begin_s <= at_s < times.steady_end_s]
     later_shares = [share for at_s, share in shares if times.is_judged(at_s)]
     if not later_shares:
         return None
-    return max(later_shares) - max(steady_shares, default=0.0)
+    return max(later_shares) - max(normal_shares, default=0.0)

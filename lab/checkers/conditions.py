@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from lab.checkers.result import Link, LinkResult, SteadyRange
+from lab.checkers.result import RANKED_CAUSES, Link, LinkResult, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, first_crossing, latest_time_s, peak_value, recovery_time_s
 from lab.core.reasons import ReasonCode
@@ -26,9 +26,9 @@ class Condition:
         threshold: the condition is met at or above this value.
         recovery_threshold: the condition is over at or below this value.
         description: a clause for the link's reason, such as "it was up to {peak} s old".
+        summary: replaces the description in a run's summary, where "it" would be unclear.
         sustained_s: how long the series must stay at the threshold.
         find_onset_s: returns when the problem began, given the sample that met the condition.
-        summary: the same for the summary of a run, as in "the config was up to {peak} s old".
         explained_by: the numbers of the links that can cause this condition, the likeliest first.
             They override the `Link.causes`.
     """
@@ -69,7 +69,7 @@ def judge_conditions(
     peak: float | None = None,
     evidence: Mapping[str, Any] | None = None,
 ) -> LinkResult:
-    """Return the result of a link that fires if any of the conditions is met."""
+    """Return the result of a link that fires if any condition is met, with the given figures."""
     evidence = dict(evidence or {})
     breaches = _find_breaches(conditions)
     if not breaches:
@@ -78,7 +78,7 @@ def judge_conditions(
     first = breaches[0]
     evidence["first_condition"] = first.condition.summarize()
     if first.condition.explained_by is not None:
-        evidence["explained_by"] = list(first.condition.explained_by)
+        evidence[RANKED_CAUSES] = list(first.condition.explained_by)
 
     return link.result(
         "fired",

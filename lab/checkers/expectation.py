@@ -36,12 +36,14 @@ def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
 def contradicts_expectation(
     run: MeasuredRun, neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
 ) -> bool:
-    """Return whether anything is clearly not as expected. Only expected links must be in order."""
+    """Return whether anything is clearly not as expected."""
     expected_results = [result for result in run.links if result.link in expected.links]
     fired = {result.link for result in expected_results if result.status == "fired"}
     excused = {result.link for result in expected_results if _is_doubted_or_crashed(result)}
-    missed = set(expected.links) - fired - excused
-    if missed or out_of_order_reasons(expected_results) or failure_reasons(run, expected):
+
+    has_missed_link = bool(set(expected.links) - fired - excused)
+    has_wrong_order = bool(out_of_order_reasons(expected_results))
+    if has_missed_link or has_wrong_order or failure_reasons(run, expected):
         return True
     return not _is_neighbour_as_expected(neighbour, expected)
 
@@ -63,21 +65,21 @@ def _undoubted_link_reasons(links: Sequence[LinkResult], expected: ExpectedVerdi
     reasons = []
     for result in links:
         if _is_doubted_or_crashed(result):
-            continue  # The judge lists a crash among the doubts.
+            continue  # A check that raised an error is listed among the verdict's doubts.
 
+        # If only limits count, a run need not wait to see whether the failure outlasts its cause.
+        may_be_unknown = result.link == METASTABLE_LINK and expected.limits_only
         if result.status == "fired":
             reasons.append(f"link {result.link} ({result.title}) fired: {result.reason}")
-        elif result.link == METASTABLE_LINK and expected.limits_only:
-            continue  # If only limits count, a run need not wait to see whether a failure lasts.
-        elif result.status == "unknown":
+        elif result.status == "unknown" and not may_be_unknown:
             reasons.append(f"link {result.link} ({result.title}) is unknown: {result.reason}")
     return reasons
 
 
 def _doubted_link_reasons(links: Sequence[LinkResult]) -> list[str]:
-    doubted = [result.as_measured() for result in links if result.is_doubted]
-    fired = [result.link for result in doubted if result.status == "fired"]
-    quiet = [result.link for result in doubted if result.status == "quiet"]
+    before_doubt = [result.as_measured() for result in links if result.is_doubted]
+    fired = [result.link for result in before_doubt if result.status == "fired"]
+    quiet = [result.link for result in before_doubt if result.status == "quiet"]
 
     reasons = []
     if fired:

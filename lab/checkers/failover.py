@@ -18,10 +18,10 @@ from lab.history.planned_losses import PlannedLoss, find_node_stops
 from lab.history.pod_changes import find_pod_changes
 
 NEVER = math.inf
+UNFINISHED = "it was not over at the end of the run"
 
 LEADER_SERIES = ("consul_read_ms", "consul_write_ms", "agent_read_ms")
 """Only a leader can answer these requests. The probes send four a second, at most 0.5 s apart."""
-UNFINISHED = "it was not over at the end of the run"
 
 
 def failover_samples(series: str, history: History, until_s: float) -> list[Sample]:
@@ -74,7 +74,7 @@ def _node_detections(history: History) -> list[Period]:
 
 def _node_returns(history: History) -> list[Period]:
     stops = find_node_stops(history)
-    # A survivor is a node that stayed Ready despite the stop, and so has no return.
+    # A stop counts only if all its nodes became NotReady. A survivor is one that stayed Ready.
     return [(stop.fault.healed_s, stop.ready_s) for stop in stops if not stop.survivors]
 
 
@@ -89,10 +89,11 @@ def _pod_moves(history: History) -> list[Period]:
 
 
 def moved_at_s(history: History, stop: PlannedLoss) -> list[float]:
-    """Return the times at which the stopped nodes' pods were replaced on other nodes, and Ready."""
+    """Return the times at which the stopped nodes' pods were Ready on other nodes, or `NEVER`."""
     ready_at_s = []
-    for loss in find_node_losses(history):  # Only the losses that this stop caused count.
-        if loss.node in stop.nodes and stop.fault.injected_s <= loss.at_s <= stop.not_ready_s:
+    for loss in find_node_losses(history):
+        is_due_to_stop = stop.fault.injected_s <= loss.at_s <= stop.not_ready_s
+        if loss.node in stop.nodes and is_due_to_stop:
             moved = [pod for pod in loss.replacements if pod.node not in stop.nodes]
             ready_at_s += [pod.ready_at_s for pod in moved]
     return ready_at_s

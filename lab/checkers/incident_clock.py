@@ -18,6 +18,8 @@ from lab.history.history import History
 # These are the names of the events that can be the clock's zero.
 KAFKA_RETURN = "Kafka's return"
 LAST_KAFKA_RETURN = "Kafka's last return"
+NODE_FAILURE = "the node failure"
+LEADER_LOSS = "the loss of Consul's leader"
 FIRST_FAULT = "the first fault"
 FLOOD_START = "the start of the flood phase"
 STEADY_START = "the start of the steady phase"
@@ -28,11 +30,11 @@ FLOOD_PHASE_S_MIN = 1
 
 
 def name_first_fault(effects: Collection[str]) -> str:
-    """Return what the clock calls its zero if a fault with these effects is injected first."""
+    """Return the label of the first fault, which has these effects."""
     if Effect.NODES_STOPPED in effects:
-        return "the node failure"
+        return NODE_FAILURE
     if Effect.LEADER_KILLED in effects:
-        return "the loss of Consul's leader"
+        return LEADER_LOSS
     return FIRST_FAULT
 
 

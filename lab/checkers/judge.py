@@ -3,7 +3,10 @@
 A *link* is a step of the cascade, which fires or stays quiet. A *limit* is an SLO, which is broken
 or kept. They give the *answer*: the platform *held* its steady state, it *deviated* from it, or
 that is unknown. A *doubt* is something other than the experiment, such as a busy machine, that
-could explain a result. A check that crashes costs only its own result, and counts as a doubt.
+could explain a result, and makes it unknown.
+
+A check that crashes counts as a doubt. After a crash, `Crashes.attempt` returns None, and
+`Crashes.collect` an empty list.
 """
 
 from collections.abc import Callable, Sequence
@@ -14,12 +17,7 @@ from lab.checkers.actions import missed_action_reasons
 from lab.checkers.blast_radius import measure_blast_radius
 from lab.checkers.claims import compute_claims
 from lab.checkers.crashes import CRASHED, Crashes, describe_crash
-from lab.checkers.doubts.apply import (
-    RaisedDoubts,
-    check_doubts,
-    mark_doubted_limits,
-    mark_doubted_links,
-)
+from lab.checkers.doubts.apply import check_doubts, mark_doubted_limits, mark_doubted_links
 from lab.checkers.doubts.completion import read_end_status
 from lab.checkers.doubts.run import Answer, MeasuredRun
 from lab.checkers.doubts.table import CRASHED_CHECK
@@ -49,14 +47,17 @@ from lab.history.experiment import StoredExperiment
 from lab.history.history import History
 
 
-class _Figures(NamedTuple):
-    """Holds the parts of a verdict that only describe the run."""
+class _Details(NamedTuple):
+    """Holds the parts of a verdict that describe the run, but do not decide its answer."""
 
+    evidence: Evidence
     metastable: Metastable
     backlog: Backlog | None
     shippers: list[ShipperResult]
     quota: QuotaResult | None
     requests: RequestSummary | None
+    warnings: list[str]
+    missed_link_reasons: list[str]
 
 
 def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
@@ -68,52 +69,44 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     expected = ExpectedVerdict.model_validate(history.experiment.expected.model_dump())
     crashes = Crashes()
 
-    # Measure the results, and make those unknown that a doubt could explain.
-    before_doubts, recovery = _measure_run(history, requests, crashes)
-    raised = check_doubts(before_doubts, crashes)
-    run = _after_doubts(before_doubts, raised)
+    measured, recovery = _measure_run(history, requests, crashes)
+    run, doubts = _apply_doubts(measured, crashes)
+    details = _collect_details(run, crashes)
 
-    # Describe the run. The evidence has the order of the links, whose times a doubt would remove.
-    evidence = _collect_evidence(before_doubts, crashes)
-    figures = _collect_figures(run, crashes)
-    warnings = [warning for check in WARNINGS for warning in crashes.collect(check, run)]
-    missed_link_reasons = crashes.collect(explain_missed_links, run)
-
-    # All checks have run, so all crashes are known, and the answer is final.
-    crash_doubts = _crash_doubts(before_doubts.links, crashes)
-    doubts = crash_doubts + raised.results
+    # Each step above adds to `crashes`, so only now can they become doubts.
+    crash_doubts = _crash_doubts(measured.links, crashes)
+    doubts = crash_doubts + doubts
     answer = _without_held(run.answer) if crash_doubts else run.answer
 
-    reasons = _doubt_reasons(run.limits, doubts)
-    reasons += failure_reasons(run, expected) + missed_action_reasons(run.actions)
-    if run.has_steady_phase:
-        reasons += link_reasons(run.links, evidence.neighbour, expected) + missed_link_reasons
-
-    is_contradicted = contradicts_expectation(run, evidence.neighbour, expected)
-    looks_as_expected = answer == expected.verdict and not is_contradicted
+    # A result that matches the expectation confirms it only if there is no doubt.
+    is_contradicted = contradicts_expectation(run, details.evidence.neighbour, expected)
+    matches_expectation = answer == expected.verdict and not is_contradicted
     return Verdict(
         experiment=history.experiment.name,
         status=read_end_status(history).status,
         verdict=answer,
         expected=expected,
-        as_expected=looks_as_expected and not doubts,
-        expectation_unknown=looks_as_expected and bool(doubts),
-        reasons=reasons,
+        as_expected=matches_expectation and not doubts,
+        expectation_unknown=matches_expectation and bool(doubts),
+        reasons=_list_reasons(run, doubts, details, expected),
         doubts=doubts,
-        warnings=warnings,
+        warnings=details.warnings,
         links=list(run.links),
         limits=list(run.limits),
-        metastable=figures.metastable,
+        metastable=details.metastable,
         recovery=recovery,
-        backlog=figures.backlog,
-        quota=figures.quota,
+        backlog=details.backlog,
+        quota=details.quota,
         logs=read_log_accounting(history),
-        shippers=figures.shippers,
-        requests=figures.requests,
+        shippers=details.shippers,
+        requests=details.requests,
         fidelity=history.header.get("fidelity"),
         lab=measure_lab_cost(history),
-        evidence=evidence,
+        evidence=details.evidence,
     )
+
+
+# Measuring the links and limits
 
 
 def _measure_run(
@@ -121,9 +114,10 @@ def _measure_run(
 ) -> tuple[MeasuredRun, Recovery | None]:
     times = RunTimes.from_history(history)  # It is None if the steady phase never ended.
 
-    # If the runner ended the run because the links had recovered, the verdict must agree with it.
-    seen_by_runner = events_until_early_end(history)
-    links = check_all_links(seen_by_runner, RunTimes.from_history(seen_by_runner))
+    # The lab can end a run as soon as its links have recovered. The verdict must agree with that
+    # decision, so the links are judged without the events that came after it.
+    until_decision = events_until_early_end(history)
+    links = check_all_links(until_decision, RunTimes.from_history(until_decision))
 
     logs = read_log_accounting(history)
     lost_lines = logs.lost if logs else None
@@ -177,7 +171,7 @@ def _has_probe(link: Link, history: History) -> bool:
 
 
 def _unless_crashed(link: Link, check: Callable[[], LinkResult]) -> LinkResult:
-    """Put a crash into the link's result, because the runner checks links without a `Crashes`."""
+    """Put a crash into the link's result, where the callers during a live run see it too."""
     try:
         return check()
     except Exception as error:  # noqa: BLE001  # The verdict is unknown, and names the cause.
@@ -211,23 +205,29 @@ def _worst_answer(
     return "held"
 
 
-def _without_held(answer: Answer) -> Answer:
-    return "unknown" if answer == "held" else answer
+# Applying the doubts
 
 
-def _after_doubts(run: MeasuredRun, doubts: RaisedDoubts) -> MeasuredRun:
-    experiment = run.history.experiment
-    links = mark_doubted_links(run.links, doubts.results)
-    limits = mark_doubted_limits(run.limits, doubts.results)
-    answer = _worst_answer(links, limits, experiment)
-    return replace(
+def _apply_doubts(run: MeasuredRun, crashes: Crashes) -> tuple[MeasuredRun, list[DoubtResult]]:
+    """Return a copy of the run in which the doubted results are unknown, and the doubts."""
+    raised = check_doubts(run, crashes)
+    links = mark_doubted_links(run.links, raised.results)
+    limits = mark_doubted_limits(run.limits, raised.results)
+    answer = _worst_answer(links, limits, run.history.experiment)
+
+    doubted_run = replace(
         run,
         links=links,
-        hypothesis=hypothesis_links(links, experiment),
+        hypothesis=hypothesis_links(links, run.history.experiment),
         limits=limits,
-        answer=_without_held(answer) if doubts.rules_out_held else answer,
-        doubts={doubt.name for doubt in doubts.results},
+        answer=_without_held(answer) if raised.rules_out_held else answer,
+        doubts={doubt.name for doubt in raised.results},
     )
+    return doubted_run, raised.results
+
+
+def _without_held(answer: Answer) -> Answer:
+    return "unknown" if answer == "held" else answer
 
 
 def _crash_doubts(links: Sequence[LinkResult], crashes: Crashes) -> list[DoubtResult]:
@@ -237,18 +237,42 @@ def _crash_doubts(links: Sequence[LinkResult], crashes: Crashes) -> list[DoubtRe
     return [DoubtResult(name=CRASHED_CHECK, reason=reason) for reason in reasons]
 
 
-def _doubt_reasons(limits: Sequence[LimitResult], doubts: Sequence[DoubtResult]) -> list[str]:
-    doubted_names = {name for doubt in doubts for name in doubt.limits}
-    doubted_limits = [limit for limit in limits if limit.name in doubted_names]
-
-    reasons = [doubt.reason for doubt in doubts]
-    reasons += [f"the limit {limit.name} is unknown: {limit.reason}" for limit in doubted_limits]
-    return reasons
+# Describing the run
 
 
-def _collect_evidence(run: MeasuredRun, crashes: Crashes) -> Evidence:
-    strict_order = fired_in_number_order(run.links)
-    out_of_order = out_of_order_reasons(run.links)
+def _collect_details(run: MeasuredRun, crashes: Crashes) -> _Details:
+    history = run.history
+    measured_links = [result.as_measured() for result in run.links]  # Doubts remove their times.
+    evidence = _collect_evidence(run, measured_links, crashes)
+    outlasted = crashes.attempt(_metastable_verdict, history, run.links, measured_links)
+    backlog = crashes.attempt(measure_backlog, history)
+
+    shippers = []
+    quota = None
+    if run.has_steady_phase:
+        shippers = crashes.collect(shipper_results, history, run.times)
+        quota = crashes.attempt(measure_quota, history, run.times, measured_links)
+
+    requests = None
+    if run.requests is not None:
+        times = run.times if run.has_steady_phase else None
+        requests = crashes.attempt(summarize_requests, run.requests, history, times)
+
+    return _Details(
+        evidence=evidence,
+        metastable=outlasted or Metastable(verdict=None, reason="its check crashed"),
+        backlog=backlog,
+        shippers=shippers,
+        quota=quota,
+        requests=requests,
+        warnings=[warning for check in WARNINGS for warning in crashes.collect(check, run)],
+        missed_link_reasons=crashes.collect(explain_missed_links, run),
+    )
+
+
+def _collect_evidence(run: MeasuredRun, links: Sequence[LinkResult], crashes: Crashes) -> Evidence:
+    strict_order = fired_in_number_order(links)
+    out_of_order = out_of_order_reasons(links)
     if not run.has_steady_phase:
         return Evidence(claims=None, strict_order=strict_order, out_of_order=out_of_order)
 
@@ -263,45 +287,42 @@ def _collect_evidence(run: MeasuredRun, crashes: Crashes) -> Evidence:
     )
 
 
-def _collect_figures(run: MeasuredRun, crashes: Crashes) -> _Figures:
-    history = run.history
-    times = run.times if run.has_steady_phase else None
-
-    lasting_failure = crashes.attempt(_metastable_verdict, history, run.links)
-    if lasting_failure is None:
-        lasting_failure = Metastable(verdict=None, reason="its check crashed")
-    backlog = crashes.attempt(measure_backlog, history)
-    shippers = crashes.collect(shipper_results, history, times)
-
-    quota = None
-    if times:
-        measured_links = [result.as_measured() for result in run.links]
-        quota = crashes.attempt(measure_quota, history, times, measured_links)
-
-    requests = None
-    if run.requests is not None:
-        requests = crashes.attempt(summarize_requests, run.requests, history, times)
-    return _Figures(lasting_failure, backlog, shippers, quota, requests)
-
-
-def _metastable_verdict(history: History, links: Sequence[LinkResult]) -> Metastable:
-    """Say whether the failure outlasted its cause, mostly by following the metastable link."""
+def _metastable_verdict(
+    history: History, links: Sequence[LinkResult], measured_links: Sequence[LinkResult]
+) -> Metastable:
+    """Say whether the failure was *metastable*, which means that it outlasted its cause."""
     result = find_result(links, METASTABLE_LINK)
-    is_known = result.status in ("fired", "quiet")
+    fired = metastable.fired_platform_links(measured_links)
+
+    outlasted = {"fired": True, "quiet": False}.get(result.status)  # Otherwise it is unknown.
     reason = result.reason
 
     # To rule out a lasting failure, the whole platform must have recovered, not just the links.
-    measured_links = [link.as_measured() for link in links]
-    fired = metastable.fired_platform_links(measured_links)
-    if result.status == "quiet" and fired:
-        recovery = measure_recovery(history, measured_links)
-        if recovery and recovery.status != "recovered":
-            is_known = False
-            reason += f", but {recovery.reason}"
+    needs_recovery = result.status == "quiet" and fired
+    recovery = measure_recovery(history, measured_links) if needs_recovery else None
+    if recovery and recovery.status != "recovered":
+        outlasted = None
+        reason += f", but {recovery.reason}"
 
     return Metastable(
-        verdict=(result.status == "fired") if is_known else None,
+        verdict=outlasted,
         reason=reason,
         judged_at_s=result.evidence.get("judged_at_s"),
-        recovered_at_s=latest_time_s([link.recovered_at_s for link in fired]),
+        recovered_at_s=latest_time_s([failure.recovered_at_s for failure in fired]),
     )
+
+
+def _list_reasons(
+    run: MeasuredRun, doubts: Sequence[DoubtResult], details: _Details, expected: ExpectedVerdict
+) -> list[str]:
+    doubted_names = {name for doubt in doubts for name in doubt.limits}
+    doubted_limits = [limit for limit in run.limits if limit.name in doubted_names]
+
+    reasons = [doubt.reason for doubt in doubts]
+    reasons += [f"the limit {limit.name} is unknown: {limit.reason}" for limit in doubted_limits]
+    reasons += failure_reasons(run, expected)
+    reasons += missed_action_reasons(run.actions)
+    if run.has_steady_phase:
+        reasons += link_reasons(run.links, details.evidence.neighbour, expected)
+        reasons += details.missed_link_reasons
+    return reasons

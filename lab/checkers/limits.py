@@ -1,11 +1,12 @@
 """Checks the limits of an experiment.
 
-A *limit* is an SLO: a minimum or a maximum for one series in one period of the run, such as "the
-p99 of `request_latency_ms` is at most 500 in the flood phase". It is kept or broken. If samples are
-missing, the rest can still break a limit, but cannot prove that it was kept, so it is unknown.
+A *limit* is an SLO, such as "request_latency_ms_p99 is at most 500 in the flood phase". There,
+`limit.definition` describes the series `request_latency_ms`, and p99 is the *statistic*. If samples
+are missing, the rest can still break a limit, but cannot prove that it was kept, so it is unknown.
 
-In that example, `limit.series` is "request_latency_ms_p99", which includes the *statistic*, and
-`limit.definition.name` is "request_latency_ms".
+The *origin* of the series selects the check. A "total" has one value for each log shipper, and a
+"failover" one duration for each failover. All others have samples over time, which for "requests"
+come from the load generator's file instead of the history.
 """
 
 from collections.abc import Sequence
@@ -38,10 +39,9 @@ from lab.core.series import STATISTICS, split_statistic
 from lab.experiments.limits import Limit, format_value, unanswered_ms
 from lab.history.history import History
 
-FAILED_SERIES = "requests_failed_ratio"
-FAILED_WINDOW_S = 10
-"""The maximum and the percentiles of `FAILED_SERIES` are taken over windows of this length.
-Chosen: it holds dozens of requests."""
+FAILURE_RATIO_SERIES = "requests_failed_ratio"
+FAILURE_WINDOW_S = 10
+"""Percentiles of the failure ratio are over windows of this length, with dozens of requests."""
 
 DIGITS_MIN = 3
 DIGITS_MAX = 12
@@ -89,7 +89,7 @@ class _Observation(NamedTuple):
     history: History
     times: RunTimes
     period_s: Period
-    series_history: History  # It is `history`, except for the users' requests, which are apart.
+    source: History  # It has the limit's series: the users' requests, or else `history` itself.
     samples: Series
 
 
@@ -98,14 +98,14 @@ def check_limits(
 ) -> list[LimitResult]:
     """Check every limit of the experiment. `times` is None if the steady phase never ended."""
     limits = history.experiment.limits
-    reads_requests = any(limit.definition.origin == "requests" for limit in limits)
-    request_history = requests_as_history(requests if reads_requests else None)
+    source_by_origin: dict[str, History] = {}
+    if any(limit.definition.origin == "requests" for limit in limits):
+        source_by_origin["requests"] = requests_as_history(requests)
 
-    results = []
-    for limit in limits:
-        series_history = request_history if limit.definition.origin == "requests" else history
-        results.append(_check_limit(limit, history, times, series_history))
-    return results
+    return [
+        _check_limit(limit, history, times, source_by_origin.get(limit.definition.origin, history))
+        for limit in limits
+    ]
 
 
 def checked_period_s(limit: Limit, history: History, times: RunTimes | None) -> Period | None:
@@ -128,18 +128,18 @@ def judged_value(limit: Limit, samples: Series) -> float:
     if not statistic:
         return _worst_value(limit, values)
 
-    share = STATISTICS[statistic]
-    if share is None:  # The mean is the only statistic that is no percentile.
+    quantile = STATISTICS[statistic]
+    if quantile is None:  # Only the mean has none.
         return fmean(values)
-    if limit.definition.name == FAILED_SERIES:
+    if limit.definition.name == FAILURE_RATIO_SERIES:
         # Each request is 0 or 1, so a percentile needs the shares of whole windows.
         values = _failed_shares(samples)
-    return percentile(values, share)
+    return percentile(values, quantile)
 
 
 def _statistic_of(limit: Limit) -> str | None:
     series, statistic = split_statistic(limit.series)
-    if series == FAILED_SERIES and not statistic:
+    if series == FAILURE_RATIO_SERIES and not statistic:
         return "mean"  # The worst single request would always be 1 or 0.
     return statistic
 
@@ -159,8 +159,8 @@ def _failed_shares(requests: Series) -> list[float]:
     """Return the share of failed requests in each full window. A shorter period is one window."""
     shares = [
         fmean(present_values(window))
-        for window in sliding_windows(requests, FAILED_WINDOW_S)
-        if window[-1].at_s >= requests[0].at_s + FAILED_WINDOW_S
+        for window in sliding_windows(requests, FAILURE_WINDOW_S)
+        if window[-1].at_s >= requests[0].at_s + FAILURE_WINDOW_S
     ]
     return shares or [fmean(present_values(requests))]
 
@@ -169,7 +169,7 @@ def _failed_shares(requests: Series) -> list[float]:
 
 
 def _check_limit(
-    limit: Limit, history: History, times: RunTimes | None, series_history: History
+    limit: Limit, history: History, times: RunTimes | None, source: History
 ) -> LimitResult:
     period_s = checked_period_s(limit, history, times)
     if times is None or period_s is None:
@@ -177,28 +177,14 @@ def _check_limit(
             return _result(limit, "unknown", f"the {limit.during} phase never began")
         return _result(limit, "unknown", "the steady phase never ended")
 
-    series = limit.definition
-    if series.origin == "total":
+    if limit.definition.origin == "total":
         return _check_shipper_total(limit, history, times)
 
-    as_run = _cut_to_end_of_run(limit, times)  # Its reason names the period that really passed.
-    samples = samples_for_limit(series, series_history, times, period_s)
-    if series.origin == "failover" and samples:
-        return _check_failovers(as_run, samples)
-
-    observed = _Observation(history, times, period_s, series_history, samples)
-    if not _was_measured(limit, observed):
-        reason = f"there is no value of {series.name} {as_run.describe_period()}"
-        return _result(limit, "unknown", reason)
-    return _check_samples(as_run, observed)
-
-
-def _was_measured(limit: Limit, observed: _Observation) -> bool:
-    # A counter starts at 0 even if its probe never ran, so stored samples are needed too.
-    for name in _stored_series(limit):
-        if samples_between(observed.series_history.samples(name), *observed.period_s):
-            return bool(present_values(observed.samples))
-    return False
+    limit = _cut_to_end_of_run(limit, times)
+    samples = samples_for_limit(limit.definition, source, times, period_s)
+    if limit.definition.origin == "failover" and samples:
+        return _check_failovers(limit, samples)
+    return _check_samples(limit, _Observation(history, times, period_s, source, samples))
 
 
 def _check_shipper_total(limit: Limit, history: History, times: RunTimes) -> LimitResult:
@@ -234,25 +220,32 @@ def _check_failovers(limit: Limit, failovers: Series) -> LimitResult:
 
 
 def _check_samples(limit: Limit, observed: _Observation) -> LimitResult:
+    if not _was_measured(limit, observed):
+        reason = f"there is no value of {limit.definition.name} {limit.describe_period()}"
+        return _result(limit, "unknown", reason)
+
     value = judged_value(limit, observed.samples)
     reason = _describe_value(limit, value, _worst_target(limit, observed, value))
     gap = _find_gap(limit, observed)
 
-    # A counter may have reached its minimum while it was not measured.
-    could_reach_min = gap is not None and _is_counter_below_min(limit, value)
-    if limit.is_broken_by(value) and not could_reach_min:
-        breach_s = _first_breach_s(limit, observed.samples)
-        if breach_s is not None:
-            clock = IncidentClock.from_history(observed.history)
-            reason += f"; first at {clock.describe(breach_s)}"
-        return _result(limit, "broken", reason, value)
-
-    if gap is not None:
+    if gap and _is_counter_below_min(limit, value):  # It may have reached its minimum in the gap.
+        return _result(limit, "unknown", gap, value)
+    if limit.is_broken_by(value):
+        return _result(limit, "broken", reason + _describe_first_breach(limit, observed), value)
+    if gap:
         return _result(limit, "unknown", gap, value)
     return _result(limit, "kept", reason, value)
 
 
+def _was_measured(limit: Limit, observed: _Observation) -> bool:
+    # A counter starts at 0 even if its probe never ran, so stored samples are needed too.
+    stored = (observed.source.samples(name) for name in _stored_series(limit))
+    has_stored_samples = any(samples_between(samples, *observed.period_s) for samples in stored)
+    return has_stored_samples and bool(present_values(observed.samples))
+
+
 def _find_gap(limit: Limit, observed: _Observation) -> str | None:
+    """Say what is missing from the measurement, if anything."""
     if not has_enough_samples(observed.samples):
         total = len(observed.samples)
         missing = total - len(present_values(observed.samples))
@@ -261,20 +254,34 @@ def _find_gap(limit: Limit, observed: _Observation) -> str | None:
     if limit.definition.is_sparse:  # Such a series has no samples while all is well.
         return None
 
-    # A minimum for the largest value of all nodes is kept as soon as any one node reaches it.
-    needs_all_targets = limit.definition.targets != "max" or limit.max is not None
-    history = observed.history
     for name in _stored_series(limit):
-        stored = observed.series_history.samples(name)
-        if gap := describe_gaps(history, observed.times, name, observed.period_s, stored):
-            return gap
-
-        targets = expected_targets(history, name)
-        if not needs_all_targets or len(targets) <= 1:
-            continue
-        if gap := describe_unseen_target(history, observed.times, name, observed.period_s, targets):
+        stored = observed.source.samples(name)
+        pause = describe_gaps(observed.history, observed.times, name, observed.period_s, stored)
+        if gap := pause or _find_unseen_target(limit, observed, name):
             return gap
     return None
+
+
+def _find_unseen_target(limit: Limit, observed: _Observation, name: str) -> str | None:
+    # If only the highest node counts, any one node can prove that a lower bound was reached.
+    one_target_suffices = limit.definition.targets == "max" and limit.max is None
+    targets = expected_targets(observed.history, name)
+    if one_target_suffices or len(targets) <= 1:
+        return None
+    return describe_unseen_target(
+        observed.history, observed.times, name, observed.period_s, targets
+    )
+
+
+def _is_counter_below_min(limit: Limit, value: float) -> bool:
+    return limit.definition.is_counter and value < (limit.min or 0)
+
+
+def _stored_series(limit: Limit) -> Sequence[str]:
+    return limit.definition.sources or [limit.definition.name]
+
+
+# Wording the result
 
 
 def _result(
@@ -291,18 +298,8 @@ def _result(
     )
 
 
-def _is_counter_below_min(limit: Limit, value: float) -> bool:
-    return limit.definition.is_counter and value < (limit.min or 0)
-
-
-def _stored_series(limit: Limit) -> Sequence[str]:
-    return limit.definition.sources or [limit.definition.name]
-
-
-# Wording the reason
-
-
 def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
+    """Shorten a period that outlasts the run, so that the reason names the time that passed."""
     lasted_s = round(times.end_s - times.steady_end_s)
     if limit.to_s is not None and (limit.from_s or 0) < lasted_s < limit.to_s:
         return limit.model_copy(update={"to_s": lasted_s})
@@ -310,21 +307,21 @@ def _cut_to_end_of_run(limit: Limit, times: RunTimes) -> Limit:
 
 
 def _worst_target(limit: Limit, observed: _Observation, value: float) -> str | None:
-    if _statistic_of(limit) or len(observed.series_history.targets(limit.definition.name)) <= 1:
+    if _statistic_of(limit) or len(observed.source.targets(limit.definition.name)) <= 1:
         return None
     return next(sample.target for sample in observed.samples if sample.value == value)
 
 
-def _first_breach_s(limit: Limit, samples: Series) -> float | None:
-    """Return the time of the first sample that broke the limit. A statistic has no such time."""
+def _describe_first_breach(limit: Limit, observed: _Observation) -> str:
+    """Return a clause such as "; first at ...". It is empty for a statistic, which has no time."""
     if _statistic_of(limit):
-        return None
+        return ""
 
-    for at_s, value in timed_values(samples):
+    for at_s, value in timed_values(observed.samples):
         # A counter is below its minimum until it has counted up, which is no breach.
         if limit.is_broken_by(value) and not _is_counter_below_min(limit, value):
-            return at_s
-    return None
+            return f"; first at {IncidentClock.from_history(observed.history).describe(at_s)}"
+    return ""
 
 
 def _describe_value(limit: Limit, value: float, target: str | None) -> str:

@@ -35,8 +35,8 @@ ORDERLY_POD_ENDS = ("update", "kill", "lab", "outside")
 
 
 @dataclass(frozen=True, slots=True)
-class ExplainedChange:
-    """Holds a `member_change` event, and the end or the creation of a pod that explains it."""
+class MemberChange:
+    """Holds a `member_change` event, and the end or creation of a pod that explains it, if any."""
 
     event: Event
     pod_change: PodChange | None
@@ -57,7 +57,7 @@ def steady_pool_size(history: History, times: RunTimes) -> int:
     return int(median_low(alive)) if alive else 0
 
 
-def member_changes(history: History) -> Iterator[ExplainedChange]:
+def member_changes(history: History) -> Iterator[MemberChange]:
     """Yield each change of a member, with the change of its pod if that explains it.
 
     The end of a pod explains that its members are gone. The creation of a pod explains only the
@@ -76,7 +76,7 @@ def member_changes(history: History) -> Iterator[ExplainedChange]:
             join = (event["member"], pod_change.event.seq)
             is_explained = join not in explained_joins
             explained_joins.add(join)
-        yield ExplainedChange(event, pod_change if is_explained else None)
+        yield MemberChange(event, pod_change if is_explained else None)
 
 
 def _with_latest_pod_change(history: History) -> Iterator[tuple[Event, PodChange | None]]:
@@ -114,7 +114,7 @@ def gone_share(history: History, times: RunTimes) -> list[Sample]:
 
 
 def lost_share(history: History, times: RunTimes) -> list[Sample]:
-    """Return `gone_share` without orderly departures, which Consul lists for at least a day."""
+    """Return `gone_share` without orderly departures, which Consul keeps listing as gone."""
     orderly_absences = PeriodCounter(_orderly_absences_s(history))
 
     lost_counts = []
@@ -126,8 +126,8 @@ def lost_share(history: History, times: RunTimes) -> list[Sample]:
 
 
 def _gone_counts(history: History) -> Iterator[Sample]:
-    nobody_left = [Sample(at_s=0.0, value=0.0)]
-    left_counts = history.samples("members_left") or nobody_left
+    zero_departures = [Sample(at_s=0.0, value=0.0)]
+    left_counts = history.samples("members_left") or zero_departures
 
     for failed in history.samples("members_failed"):
         left = _latest_value(left_counts, until_s=failed.at_s + SAMPLE_TIME_TOLERANCE_S)
@@ -152,9 +152,8 @@ def _as_shares(counts: Iterable[Sample], pool_size: int) -> list[Sample]:
 def _orderly_absences_s(history: History) -> list[Period]:
     """Return the periods in which a member was gone after an orderly departure.
 
-    An unplanned departure is churn for `CHURN_WINDOW_S`, so its absence begins only after that. A
-    member that leaves at 100 s and rejoins at 150 s has the absence (120, 150), and none if it
-    rejoins at 110 s.
+    After an unplanned departure, a member still counts as lost for `CHURN_WINDOW_S`. If it leaves
+    at 100 s and rejoins at 150 s, its absence is (120, 150). It has none if it rejoins at 110 s.
     """
     absences_s: list[Period] = []
     absent_from_s: dict[str, float] = {}  # The absences that have not ended yet, by member.

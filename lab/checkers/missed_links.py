@@ -64,7 +64,7 @@ ADVICE = {
 def explain_missed_links(run: MeasuredRun) -> list[str]:
     """Return a sentence for each expected link that did not fire."""
     expected = run.history.experiment.expected.links
-    reasons = _reasons_of_quiet_links(run)
+    reasons = _reasons_of_missed_links(run)
 
     sentences = []
     for result in run.links:
@@ -76,7 +76,7 @@ def explain_missed_links(run: MeasuredRun) -> list[str]:
     return sentences
 
 
-def _reasons_of_quiet_links(run: MeasuredRun) -> dict[int, str]:
+def _reasons_of_missed_links(run: MeasuredRun) -> dict[int, str]:
     """Say why each expected link stayed quiet. A repeated reason becomes, say, "see link 3"."""
     missed = [find_result(run.links, link) for link in run.missed_links]
     if run.answer == "unknown":
@@ -106,14 +106,14 @@ def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
 
 def _explain_short_flood(run: MeasuredRun, link: int) -> str | None:
     drained_s = find_result(run.links, FLOOD_LINK).recovered_at_s
-    returned_s = log_flood.broker_release_s(run.history, run.times)
-    if link not in LINKS_THAT_NEED_STARVATION or drained_s is None or returned_s is None:
+    kafka_back_s = log_flood.broker_release_s(run.history, run.times)
+    if link not in LINKS_THAT_NEED_STARVATION or drained_s is None or kafka_back_s is None:
         return None
 
     # What counts is the length that the cascade needs, even if the run planned for another one.
-    has_recorded_plan = bool(planned_flood_s(run.history))
-    needed_s = FLOOD_S if has_recorded_plan else DEFAULT_FLOOD_S
-    lasted_s = max(1.0, drained_s - returned_s)
+    is_legacy_run = not planned_flood_s(run.history)
+    needed_s = DEFAULT_FLOOD_S if is_legacy_run else FLOOD_S
+    lasted_s = max(1.0, drained_s - kafka_back_s)
     if lasted_s >= SHORT_FLOOD_SHARE * needed_s:
         return None
 
@@ -125,7 +125,7 @@ def _advise_longer_flood(experiment: StoredExperiment, lasted_s: float, needed_s
     if experiment.workload.flood_lines_per_s:
         return "raise workload.flood_lines_per_s"
 
-    # Scale the backlog by the missing length of the flood, rounded up to 10 s.
+    # The backlog is given in seconds of logs. Scale it like the flood, and round up to 10 s.
     backlog_s = experiment.workload.backlog_s or experiment.outage_s
     longer_backlog_s = 10 * math.ceil(backlog_s * needed_s / lasted_s / 10)
     settings = f"--set workload.backlog_s={longer_backlog_s}"
@@ -180,16 +180,16 @@ def _explain_quiet_prerequisite(run: MeasuredRun, link: int) -> str | None:
 
 
 def _explain_late_loss(run: MeasuredRun, link: int) -> str | None:
-    """A node returns when the flood ends, so one that is lost late is not away for long enough."""
+    """Explain that the first node was lost too late. It is back as soon as the flood ends."""
     if link not in LINKS_OF_RETURNING_NODES or not run.history.sizing.caps:
         return None
 
     losses_s = first_loss_times_s(run.history, run.times).values()
-    returned_s = log_flood.broker_release_s(run.history, run.times)
-    if not losses_s or returned_s is None:
+    kafka_back_s = log_flood.broker_release_s(run.history, run.times)
+    if not losses_s or kafka_back_s is None:
         return None
 
-    delay_s = min(losses_s) - returned_s
+    delay_s = min(losses_s) - kafka_back_s
     if delay_s <= LATE_LOSS_GRACE_PERIODS * run.history.experiment.shape.node_grace_period_s:
         return None
     return (

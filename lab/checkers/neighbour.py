@@ -59,24 +59,25 @@ def judge_neighbour(history: History, times: RunTimes) -> NeighbourVerdict | Non
 def _judge_cluster(
     history: History, times: RunTimes, pool: Literal["shared", "own"], number: int
 ) -> NeighbourVerdict:
-    as_seen = neighbour_history(history, number)
+    own_history = neighbour_history(history, number)
 
     results = []
     for link in NODE_LINKS + POOL_LINKS:
         if link.check:  # All four have one, but the field is optional.
-            result = link.check(as_seen, times)
-            results.append(without_unseen_claims(link, result, as_seen, times))
+            result = link.check(own_history, times)
+            results.append(without_unseen_claims(link, result, own_history, times))
 
     condition, reason = _condition_and_reason(results)
     # The first cluster and the neighbour each have their own view of the pool, and both count.
-    false_failures = _count_false_failures(history, times) + _count_false_failures(as_seen, times)
+    views = (history, own_history)
+    false_failures = sum(_count_neighbours_marked_failed(view, times) for view in views)
     return NeighbourVerdict(
         pool=pool,
         condition=condition,
         reason=reason,
         links=results,
         held_for_failed=false_failures,
-        after_the_kills=measure_pool_recovery(as_seen, times),
+        after_the_kills=measure_pool_recovery(own_history, times),
     )
 
 
@@ -126,7 +127,7 @@ def _describe_links(results: Sequence[LinkResult]) -> str:
     return "; ".join(f"link {result.link} ({result.title}): {result.reason}" for result in results)
 
 
-def _count_false_failures(history: History, times: RunTimes) -> int:
+def _count_neighbours_marked_failed(history: History, times: RunTimes) -> int:
     changes = times.judged_events(history, "member_change")
     failures = [event for event in changes if event["state"] == "failed"]
     return sum(is_neighbour(str(event["member"])) for event in failures if event.get("living"))

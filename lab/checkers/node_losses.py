@@ -84,9 +84,9 @@ class _MoveTracker:
 
         self._not_ready_nodes: set[str] = set()
         self._latest_loss_by_node: dict[str, NodeLoss] = {}
-        self._arrivals_by_node: defaultdict[str, list[Replacement]] = defaultdict(list)
+        self._received_by_node: defaultdict[str, list[Replacement]] = defaultdict(list)
 
-        self._pending_eviction_s_by_pod = eviction_times_s(history, times)
+        self._eviction_times_s = eviction_times_s(history, times)  # By pod, until replayed.
         self._awaiting_replacement: deque[NodeLoss] = deque()  # One entry for each evicted pod.
         self._replacements_by_pod: dict[str, Replacement] = {}
 
@@ -107,7 +107,7 @@ class _MoveTracker:
 
         if pod in self._replacements_by_pod:
             self._update_replacement(self._replacements_by_pod[pod], event)
-        if event.at_s >= self._pending_eviction_s_by_pod.get(pod, math.inf):
+        if event.at_s >= self._eviction_times_s.get(pod, math.inf):
             self._record_eviction(event)
 
     def _open_loss(self, node: str, at_s: float) -> None:
@@ -116,13 +116,13 @@ class _MoveTracker:
             at_s,
             is_injected=any(planned.excuses(node, at_s) for planned in self._planned_losses),
             is_repeat=node in self._latest_loss_by_node,
-            received=self._arrivals_by_node.pop(node, []),
+            received=self._received_by_node.pop(node, []),
         )
         self.losses.append(loss)
         self._latest_loss_by_node[node] = loss
 
     def _record_eviction(self, event: Event) -> None:
-        del self._pending_eviction_s_by_pod[event["pod"]]
+        del self._eviction_times_s[event["pod"]]
         if loss := self._latest_loss_by_node.get(event.get("node")):
             loss.evicted_at_s.append(event.at_s)
             self._awaiting_replacement.append(loss)
@@ -141,14 +141,14 @@ class _MoveTracker:
         if event["change"] == "scheduled":
             replacement.scheduled_at_s = event.at_s
         else:
-            # A history without `scheduled` events names the node late, so the creation counts.
+            # Without a `scheduled` event, only a later one has the node, so the creation counts.
             replacement.scheduled_at_s = replacement.created_at_s
 
         loss = self._latest_loss_by_node.get(node)
         if loss and replacement.scheduled_at_s < loss.at_s:
-            loss.received.append(replacement)  # The node was named late, only after its loss.
+            loss.received.append(replacement)  # It was placed before the loss, but seen after.
         elif node in self._not_ready_nodes:
             # The scheduler only avoids a lost node once that node has its taint.
             replacement.went_to_lost_node = True
         else:
-            self._arrivals_by_node[node].append(replacement)  # The node's next loss receives it.
+            self._received_by_node[node].append(replacement)  # The node's next loss receives it.

@@ -34,7 +34,7 @@ def turned_bad_at_s(request: Sample, threshold_ms: float = math.inf) -> float:
 
 
 def episode_onset_s(bad_moments_s: Iterable[float], last_bad_s: float) -> float:
-    """Return the begin of an episode. With bad moments at 10, 30, 33 and 36 s, it is 30 s."""
+    """Return when the episode of `last_bad_s` began: 30 for the moments 10, 30, 33 and then 36."""
     onset_s = last_bad_s
     for at_s in sorted(bad_moments_s, reverse=True):
         if onset_s - EPISODE_GAP_S_MAX <= at_s < onset_s:

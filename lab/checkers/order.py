@@ -19,7 +19,7 @@ AFTEREFFECT_S_MAX = 60.0
 """A link can cause another one until this long after it has recovered. Chosen: a starved node is
 lost after at most 50 s."""
 LINKS_AFTER_EVICTIONS = range(GOSSIP_LINK, DEPLOY_LINK + 1)
-"""On containers, these links follow the first eviction, as in the run that `lab example` shows."""
+"""In real runs, unlike some simulated ones, links 5 to 9 follow the first eviction."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:
@@ -48,8 +48,8 @@ def _with_cause_and_lag(result: LinkResult, by_number: Mapping[int, LinkResult])
 
 def _acting_since_s(cause: LinkResult, effect_s: float) -> float | None:
     """Return since when a link has acted, or None if it fired after the effect or is long over."""
-    # A link is named as the cause only if it came first. Kafka's outage is an exception: to imitate
-    # a long one, the pods write many logs at once, which can be before its probe has noticed it.
+    # A cause must come first. Only Kafka's outage may be measured later than its effect, because
+    # the pods imitate a long outage with a burst of logs that can precede the first failed probe.
     tolerance_s = ORDER_TOLERANCE_S if cause.link == KAFKA_LINK else 0.0
     if cause.fired_at_s is None or cause.fired_at_s > effect_s + tolerance_s:
         return None

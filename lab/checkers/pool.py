@@ -1,12 +1,12 @@
 """Measures how a gossip pool recovers after a fault has killed agents.
 
-A *phantom* is a dead member that the pool lists as alive again. A *false positive* is a running
-member that the pool marks as failed. The pool is *calm* once both its changes and its false
-positives are as rare as in the steady phase. These figures compare runs, such as those with two
-versions of Consul, and do not affect the verdict. Until it is calm, the pool is *restless*.
+A *phantom* is a dead member that the pool lists as alive again. A *false positive* (FP) is a
+running member that the pool marks as failed. The pool is *restless* until it behaves as in the
+steady phase, and *calm* once that has lasted. These figures compare runs, such as those with two
+versions of Consul, and do not affect the verdict. The models' fields are those of verdict.json.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from itertools import pairwise
 from statistics import fmean
@@ -19,6 +19,7 @@ from lab.checkers.periods import Period
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
+    Series,
     attempted_samples,
     by_target,
     latencies_ms,
@@ -30,7 +31,7 @@ from lab.checkers.series import (
 )
 from lab.core.agents import parse_member_name
 from lab.faults.effects import Effect
-from lab.history.history import History
+from lab.history.history import Event, History
 
 EXTRA_MEMBER_CHANGES_MAX = 1
 """A calm window may have this many more changes than a steady one, as a large pool always flaps."""
@@ -69,7 +70,7 @@ class Latency(VerdictPart):
 
     p50: float
     p99: float
-    n: int
+    n: int  # It counts answers and time-outs. The percentiles also include the `failed` requests.
     failed: int = Field(description="requests that were refused or answered with an error")
 
 
@@ -115,6 +116,7 @@ class Pool(VerdictPart):
         "after the steady phase; null if not measured",
     )
 
+    # "Steady" is in the steady phase, and "after" is from the last kill to the end of the run.
     agent_reads_steady: Latency | None
     agent_reads_after: Latency | None
     agent_reads_at_end: Latency | None = Field(
@@ -133,14 +135,9 @@ class Pool(VerdictPart):
     )
 
 
-class _Rejoin(NamedTuple):
-    member: str
-    at_s: float
-    is_phantom: bool
-
-
 def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
-    """Compute the figures, or return None if no agents were killed or the kills never ended."""
+    """Compute the figures, or return None unless the run went on after agents had been killed."""
+    # Such a fault keeps killing agents until it is healed.
     kills = history.faults_with(Effect.AGENTS_LOST)
     last_kill_s = max((kill.healed_s for kill in kills if "healed" in kill.changes), default=None)
     if last_kill_s is None or last_kill_s >= times.end_s:
@@ -181,39 +178,61 @@ def measure_pool_recovery(history: History, times: RunTimes) -> Pool | None:
     )
 
 
-def _find_rejoins(history: History) -> Iterator[_Rejoin]:
-    """Yield each change of a member from failed or left to alive.
+# Members that come back
 
-    If a run does not record whether the member's process was `living`, its name tells. The member
-    `app-x7k2p-a2-0` is dead once its pod is deleted, or slot 2 has the generation `app-x7k2p-a2-1`.
-    """
+
+class _Rejoin(NamedTuple):
+    member: str
+    at_s: float
+    is_phantom: bool
+
+
+def _find_rejoins(history: History) -> Iterator[_Rejoin]:
+    """Yield each change of a member from failed or left to alive."""
     gone: set[str] = set()
-    deleted_pods: set[str] = set()
-    newest_generation: dict[tuple[str, int], int] = {}
+    deaths = _InferredDeaths()
 
     for event in history.events:
-        if event.kind == "pod" and event["change"] == "deleted":
-            deleted_pods.add(str(event["pod"]))
+        deaths.observe(event)
         if event.kind != "member_change":
             continue
 
         name = str(event["member"])
         if event["state"] != "alive":
             gone.add(name)
-            continue
+        elif name in gone:
+            gone.remove(name)
+            is_running = event.get("living")  # Not every run records this.
+            is_dead = deaths.includes(name) if is_running is None else not is_running
+            yield _Rejoin(name, event.at_s, is_phantom=is_dead)
 
+
+class _InferredDeaths:
+    """Infers from the events so far which members have no process any more.
+
+    A member is named `<pod>-a<slot>-<generation>`. So `app-x7k2p-a2-0` is dead once its pod is
+    deleted, or its successor `app-x7k2p-a2-1` has joined.
+    """
+
+    def __init__(self) -> None:
+        self._deleted_pods: set[str] = set()
+        self._newest_generation: defaultdict[tuple[str, int], int] = defaultdict(int)
+
+    def observe(self, event: Event) -> None:
+        if event.kind == "pod" and event["change"] == "deleted":
+            self._deleted_pods.add(str(event["pod"]))
+        elif event.kind == "member_change" and event["state"] == "alive":
+            member = parse_member_name(str(event["member"]))
+            key = (member.pod, member.slot)
+            self._newest_generation[key] = max(self._newest_generation[key], member.generation)
+
+    def includes(self, name: str) -> bool:
         member = parse_member_name(name)
-        slot = (member.pod, member.slot)
-        newest_generation[slot] = max(member.generation, newest_generation.get(slot, 0))
-        if name not in gone:
-            continue
+        has_successor = member.generation < self._newest_generation[member.pod, member.slot]
+        return has_successor or member.pod in self._deleted_pods
 
-        gone.remove(name)
-        is_running = event.get("living")
-        if is_running is None:
-            was_replaced = member.generation < newest_generation[slot]
-            is_running = not was_replaced and member.pod not in deleted_pods
-        yield _Rejoin(name, event.at_s, is_phantom=not is_running)
+
+# Signs of a restless pool
 
 
 def _restless_for_s(history: History, times: RunTimes, last_kill_s: float) -> float | None:
@@ -223,33 +242,44 @@ def _restless_for_s(history: History, times: RunTimes, last_kill_s: float) -> fl
     if not alive or not pool_size:
         return None
 
-    # The signs are many changes, many false positives, too few members, and a missing last sample.
-    restless_at_s = _high_churn_moments_s(history, times, last_kill_s)
-
-    false_positives = history.samples(SERVER_FP_SERIES)
-    allowed = steady_peak(false_positives, times) + FALSE_POSITIVES_ALLOWED
-    later_counts = timed_values(samples_between(false_positives, last_kill_s, times.end_s))
-    restless_at_s += [at_s for at_s, count in later_counts if count > allowed]
-
-    needed = PRESENT_MEMBERS_SHARE_MIN * pool_size
-    restless_at_s += [at_s for at_s, count in timed_values(alive) if count < needed]
-
-    if alive[-1].value is None:
-        restless_at_s.append(alive[-1].at_s)
-    return round(max(restless_at_s, default=last_kill_s) - last_kill_s, 3)
+    restless_times_s = [
+        *_times_of_many_changes_s(history, times, last_kill_s),
+        *_times_of_many_false_positives_s(history, times, last_kill_s),
+        *_times_of_few_members_s(alive, pool_size),
+    ]
+    return round(max(restless_times_s, default=last_kill_s) - last_kill_s, 3)
 
 
-def _high_churn_moments_s(history: History, times: RunTimes, since_s: float) -> list[float]:
-    """Return the times after `since_s` with more changes in `CHURN_WINDOW_S` than usual."""
+def _times_of_many_changes_s(history: History, times: RunTimes, since_s: float) -> list[float]:
     events = [event for event in history.events_of("member_change") if event.at_s <= times.end_s]
     changes = [(event.at_s, str(event["member"])) for event in events]
 
-    steady_s = [at_s for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s]
-    steady_count = max((count_changed_members(changes, at_s) for at_s in steady_s), default=0)
-    allowed = steady_count + EXTRA_MEMBER_CHANGES_MAX
+    steady_times_s = [at_s for at_s, _ in changes if times.settled_s <= at_s < times.steady_end_s]
+    steady_max = max((count_changed_members(changes, at_s) for at_s in steady_times_s), default=0)
+    calm_max = steady_max + EXTRA_MEMBER_CHANGES_MAX
 
-    later_s = [at_s for at_s, _ in changes if at_s > since_s]
-    return [at_s for at_s in later_s if count_changed_members(changes, at_s) > allowed]
+    later_times_s = [at_s for at_s, _ in changes if at_s > since_s]
+    return [at_s for at_s in later_times_s if count_changed_members(changes, at_s) > calm_max]
+
+
+def _times_of_many_false_positives_s(
+    history: History, times: RunTimes, since_s: float
+) -> list[float]:
+    samples = history.samples(SERVER_FP_SERIES)
+    calm_max = steady_peak(samples, times) + FALSE_POSITIVES_ALLOWED
+    counts = timed_values(samples_between(samples, since_s, times.end_s))
+    return [at_s for at_s, count in counts if count > calm_max]
+
+
+def _times_of_few_members_s(alive: Series, pool_size: int) -> list[float]:
+    calm_min = PRESENT_MEMBERS_SHARE_MIN * pool_size
+    times_s = [at_s for at_s, count in timed_values(alive) if count < calm_min]
+    if alive[-1].value is None:  # Without its last count, the pool is not known to be calm.
+        times_s.append(alive[-1].at_s)
+    return times_s
+
+
+# Further figures
 
 
 def _member_time(history: History, series: str, period_s: Period) -> MemberTime | None:
@@ -304,6 +334,6 @@ def _latency(history: History, series: str, period_s: Period) -> Latency | None:
     return Latency(
         p50=percentile(values_ms, 0.5),
         p99=percentile(values_ms, 0.99),
-        n=len(values_ms) - failed,  # The percentiles include the failed requests, but `n` does not.
+        n=len(values_ms) - failed,
         failed=failed,
     )

@@ -41,7 +41,7 @@ class QuotaResult(VerdictPart):
         description="time for which the broker delayed producers after the steady phase; "
         "null if unknown"
     )
-    throttled_at_end: bool  # It is true only if the backlog also outlasted the run.
+    throttled_at_end: bool  # Producers still waited at the end, and the backlog outlasted the run.
     catch_up_s: float | None = Field(
         description="time from Kafka's return until the backlog was normal; "
         "null if that was not in the run"
@@ -91,7 +91,7 @@ def _throttled_periods_s(delays: Sequence[tuple[float, float]], end_s: float) ->
     """Return when producers waited. A delay counts in full, even if the next sample is 0."""
     waits_s = [(at_s, min(at_s + delay_s, end_s)) for at_s, delay_s in delays if delay_s > 0]
 
-    # `merge_periods` rounds a pause of exactly the maximum otherwise, and would change verdicts.
+    # Compare `begin - until <= max`: in floats, `begin <= until + max` can give another answer.
     periods_s = waits_s[:1]
     for begin_s, until_s in waits_s[1:]:
         last_begin_s, last_until_s = periods_s[-1]
@@ -103,6 +103,7 @@ def _throttled_periods_s(delays: Sequence[tuple[float, float]], end_s: float) ->
 
 
 def _estimate_catch_up_s(history: History, times: RunTimes, returned_s: float) -> float | None:
+    """Extend the backlog's trend to zero, which it cannot reach before the end of the run."""
     sizes = timed_values(trend_samples(total_backlog(history), times, returned_s))
     if covered_time_s(sizes) < TREND_S_MIN:
         return None

@@ -19,8 +19,14 @@ from lab.history.history import Event, History, Sample
 Status = Literal["fired", "quiet", "unknown", "unmeasured"]
 """A link is unknown if its measurement failed or a doubt could explain its result. It is unmeasured
 if the run has no such measurement."""
+
+# Besides a link's own figures, its evidence can have these keys, which other code acts on.
+CAUSING_FAULTS = "faults"
+"""The names of the faults that fired the link directly, without an earlier link."""
+RANKED_CAUSES = "explained_by"
+"""The numbers of the links that could have caused this one, the likeliest first."""
 DOUBTED = "doubted"
-"""The evidence of a link that a doubt made unknown has the replaced fields under this key."""
+"""The fields as they were measured, before a doubt made the link unknown."""
 
 
 def _unwrap_description(schema: dict[str, Any]) -> None:
@@ -51,7 +57,7 @@ class LinkResult(VerdictPart):
     Times are seconds on the run clock, and null if the link did not fire.
     """
 
-    link: int
+    link: int  # It is the `Link.number`.
     title: str
     status: Status
     measure: str = Field(description="what was measured, in words")
@@ -69,18 +75,15 @@ class LinkResult(VerdictPart):
         "null if it did not recover before the run ended",
     )
     reason: str = Field(description="reason for the status, in one sentence")
-    # Besides the link's own figures, this can have `DOUBTED` and the keys of the properties below.
     evidence: dict[str, Any] = Field(default_factory=dict)
 
     @property
     def causing_faults(self) -> Sequence[str]:
-        """Return the names of the faults that fired the link directly, without an earlier link."""
-        return self.evidence.get("faults") or ()
+        return self.evidence.get(CAUSING_FAULTS) or ()
 
     @property
     def ranked_causes(self) -> Sequence[int] | None:
-        """Return the links that could have caused this one, the likeliest first, if known."""
-        return self.evidence.get("explained_by")
+        return self.evidence.get(RANKED_CAUSES)
 
     @property
     def is_doubted(self) -> bool:
@@ -97,9 +100,11 @@ class LinkResult(VerdictPart):
             "recovered_at_s": None,
         }
         measured = {name: getattr(self, name) for name in changes}
-        return self.model_copy(update={**changes, "evidence": {**self.evidence, DOUBTED: measured}})
+        evidence = self.evidence | {DOUBTED: measured}
+        return self.model_copy(update={**changes, "evidence": evidence})
 
     def as_measured(self) -> Self:
+        """Undo `as_doubted`. A result without a doubt stays as it is."""
         evidence = dict(self.evidence)
         measured = evidence.pop(DOUBTED, {})
         return self.model_copy(update={**measured, "evidence": evidence})
@@ -168,9 +173,9 @@ class Link:
 
 @dataclass(slots=True)
 class Measurement:
-    """Holds the figures that a link reports whatever its status is, and makes a result of them.
+    """Builds a link's result from the figures that it reports whatever its status is.
 
-    A check may add to the `evidence` until it asks for the result.
+    A check may add to the `evidence` until then. Without figures, it calls `Link.result` instead.
     """
 
     link: Link
@@ -180,7 +185,7 @@ class Measurement:
 
     def rank_causes(self, links: Iterable[int]) -> None:
         """Record the links that could have caused this one, the likeliest first."""
-        self.evidence["explained_by"] = list(dict.fromkeys(links))
+        self.evidence[RANKED_CAUSES] = list(dict.fromkeys(links))
 
     def fired(self, reason: str, fired_at_s: float, recovered_at_s: float | None) -> LinkResult:
         return self._result("fired", reason, fired_at_s=fired_at_s, recovered_at_s=recovered_at_s)

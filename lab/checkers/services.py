@@ -29,14 +29,14 @@ def service_warnings(run: MeasuredRun) -> list[str]:
     """Return a sentence for each failure of a single service."""
     clock = IncidentClock.from_history(run.history)
     return [
-        *_container_exits(run.history, clock),
-        *_kubelet_exits(run.history),
-        *_lagging_servers(run.history, run.times, clock),
-        *_stale_balancer(run.history, run.times, clock),
+        *_container_warnings(run.history, clock),
+        *_kubelet_warnings(run.history),
+        *_raft_warnings(run.history, run.times, clock),
+        *_balancer_warnings(run.history, run.times, clock),
     ]
 
 
-def _container_exits(history: History, clock: IncidentClock) -> Iterator[str]:
+def _container_warnings(history: History, clock: IncidentClock) -> Iterator[str]:
     exits: defaultdict[tuple[str, str], list[Event]] = defaultdict(list)
     for event in _unplanned_exits(history):
         exits[event["service"], _describe_exit(event)].append(event)
@@ -70,7 +70,7 @@ def _describe_exit(event: Event) -> str:
     return f"exited with code {event.get('exit_code')}"
 
 
-def _kubelet_exits(history: History) -> Iterator[str]:
+def _kubelet_warnings(history: History) -> Iterator[str]:
     # Before the steady phase, the lab itself may start kubelets while it prepares the cluster.
     if not history.first_event("phase", phase="steady"):
         return
@@ -92,13 +92,13 @@ def _kubelet_exits(history: History) -> Iterator[str]:
             yield f"{name} {how} {how_often}; see logs/{name}.log"
 
 
-def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
+def _raft_warnings(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
     """Describe each Consul server that kept its Raft index while the others reported new ones."""
     indexes = samples_after_steady(history.samples("consul_applied_index"), times)
     all_indexes = timed_values(indexes)
 
-    for server, server_indexes in by_target(indexes).items():
-        periods_s = _lagging_periods_s(server_indexes, all_indexes)
+    for server, server_samples in by_target(indexes).items():
+        periods_s = _lagging_periods_s(server_samples, all_indexes)
         if not periods_s:
             continue
 
@@ -113,10 +113,10 @@ def _lagging_servers(history: History, times: RunTimes, clock: IncidentClock) ->
 
 
 def _lagging_periods_s(
-    server_indexes: Series, all_indexes: Sequence[tuple[float, float]]
+    server_samples: Series, all_indexes: Sequence[tuple[float, float]]
 ) -> list[Period]:
     periods_s = []
-    for stuck_index, unchanged in groupby(timed_values(server_indexes), key=itemgetter(1)):
+    for stuck_index, unchanged in groupby(timed_values(server_samples), key=itemgetter(1)):
         seen_s = [at_s for at_s, _ in unchanged]
         if seen_s[-1] - seen_s[0] < STUCK_S_MIN:
             continue  # This saves the search below for nearly every index.
@@ -140,7 +140,7 @@ def _advances_s(
     return list(first_seen_by_index.values())
 
 
-def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
+def _balancer_warnings(history: History, times: RunTimes, clock: IncidentClock) -> Iterator[str]:
     """Describe the longest time in which one config of the balancer differed from the catalog."""
     renders = timed_values(history.samples("lb_rerenders"))
     if not renders:
@@ -153,7 +153,7 @@ def _stale_balancer(history: History, times: RunTimes, clock: IncidentClock) -> 
     by_config = groupby(comparisons, key=lambda sample: bisect_right(rendered_at_s, sample.at_s))
 
     periods_s = []
-    for _, config_comparisons in by_config:  # A sample is 1 if the config differs, and else 0.
+    for _, config_comparisons in by_config:  # A sample reaches 1 if the config differs.
         periods_s += periods_above(config_comparisons, threshold=1, sustained_s=STUCK_S_MIN)
     if periods_s:
         yield (

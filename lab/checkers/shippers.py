@@ -1,17 +1,16 @@
 """Accounts for the log lines of a run: what each shipper lost, and what the outage cost it.
 
 A *shipper* sends the pods' logs to Kafka. At the end of a run, an `accounting` event says where the
-lines went, in total and in one `_Row` for each measured shipper:
+lines went, in total and in one `_Row` for each measured shipper. The counts add up as follows:
 
-    written = delivered + filtered + backlog + lost
-    lost = dropped (skipped by the shipper) + gone_with_pod + unaccounted (missing in Kafka)
-
-The *backlog* is still waiting, and *filtered* lines are left out on purpose.
+    written = delivered + filtered + missing
+    missing = backlog + lost
+    lost    = dropped + gone_with_pod + unaccounted
 """
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from typing import Any, NamedTuple, NotRequired, TypedDict
+from typing import Any, NamedTuple, TypedDict
 
 from pydantic import Field
 
@@ -19,7 +18,6 @@ from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
-    Series,
     peak_value,
     present_values,
     samples_between,
@@ -37,23 +35,32 @@ PROGRESS_WINDOW_S = 60.0
 """Unless its row says otherwise, a shipper is stuck if its backlog did not shrink in this time."""
 
 MissingPeriod = tuple[float, float, float]
-"""When lines that are now missing were written: begin, end, and the share that is missing."""
+"""When missing lines were written: begin and end on the run clock, and the missing share."""
 
 
 class _Row(TypedDict):
-    """Holds one shipper's counts of lines. Older histories lack the optional keys."""
+    """Holds one shipper's counts of lines. `_upgrade_row` adds the keys that older ones lack."""
 
     shipper: str
     written: int
     delivered: int
     duplicates: int
-    backlog: int
-    dropped: int
-    gone_with_pod: int
-    unaccounted: int
-    missing_periods: list[MissingPeriod]  # These times are seconds before the count.
-    stuck: NotRequired[bool]
-    unsent_at_pod_end: NotRequired[int]  # It is `gone_with_pod` without the skipped lines.
+    filtered: int  # An estimate of the lines that the shipper leaves out on purpose.
+    backlog: int  # Lines of running pods that may still arrive.
+    dropped: int  # Lines of running pods that the shipper skipped.
+    gone_with_pod: int  # Undelivered lines of deleted pods.
+    unsent_at_pod_end: int  # The part of `gone_with_pod` that the shipper had not reached yet.
+    unaccounted: int  # Lines that Kafka acknowledged, but does not have.
+    stuck: bool  # There is a backlog, but no more lines arrive.
+    missing_periods: list[tuple[float, float, float]]  # Its times are seconds before the count.
+
+
+class _CatchUp(NamedTuple):
+    """Holds a shipper's figures since Kafka's return. All are None if Kafka did not return."""
+
+    took_s: float | None = None
+    observed_s: float | None = None
+    peak_cores: float | None = None
 
 
 class Logs(VerdictPart):
@@ -161,11 +168,7 @@ def shipper_results(history: History, times: RunTimes | None) -> list[ShipperRes
 
 def worst_shipper_total(series: str, history: History, times: RunTimes) -> ShipperTotal | None:
     """Return the figure of the worst shipper, for an SLO on `series`."""
-    find_worst = {
-        "shipper_catch_up_s": _longest_catch_up,
-        "shipper_lost_lines": _most_lost_lines,
-        "shipper_duplicate_lines": _most_duplicates,
-    }[series]
+    find_worst = _FIND_WORST_BY_SERIES[series]
     results = shipper_results(history, times)
     return find_worst(results) if results else None
 
@@ -178,9 +181,9 @@ def _most_lost_lines(results: Sequence[ShipperResult]) -> ShipperTotal | None:
 
 
 def _most_duplicates(results: Sequence[ShipperResult]) -> ShipperTotal | None:
-    """Any backlog may yet arrive twice."""
     duplicates = max(result.duplicates for result in results)
-    return ShipperTotal(duplicates, is_final=not any(result.backlog for result in results))
+    may_send_more = any(result.backlog for result in results)
+    return ShipperTotal(duplicates, is_final=not may_send_more)
 
 
 def _longest_catch_up(results: Sequence[ShipperResult]) -> ShipperTotal | None:
@@ -193,48 +196,41 @@ def _longest_catch_up(results: Sequence[ShipperResult]) -> ShipperTotal | None:
     return None if observed_s is None else ShipperTotal(observed_s, is_final=False)
 
 
-def _shipper_result(
-    row: _Row, counted_at_s: float, history: History, times: RunTimes
-) -> ShipperResult:
-    name = row["shipper"]
-    cores = history.samples("shipper_cpu_cores", name)
+_FIND_WORST_BY_SERIES = {
+    "shipper_catch_up_s": _longest_catch_up,
+    "shipper_lost_lines": _most_lost_lines,
+    "shipper_duplicate_lines": _most_duplicates,
+}
 
+
+def _shipper_result(
+    stored_row: _Row, counted_at_s: float, history: History, times: RunTimes
+) -> ShipperResult:
     missing_periods = [
         (round(counted_at_s - begin_ago_s, 1), round(counted_at_s - end_ago_s, 1), share)
-        for begin_ago_s, end_ago_s, share in row["missing_periods"]
+        for begin_ago_s, end_ago_s, share in stored_row["missing_periods"]
     ]
+    row = _upgrade_row(stored_row, missing_periods, history, times)
+    name = row["shipper"]
 
-    # Newer rows count the backlog of evicted pods as lost, so older ones are brought into line.
-    is_older_row = "unsent_at_pod_end" not in row
-    if is_older_row and _is_backlog_in_evicted_pods(row, history, missing_periods):
-        row = {**row, "backlog": 0, "gone_with_pod": row["gone_with_pod"] + row["backlog"]}
     had_evictions = any(is_eviction(event) for event in history.events_of("pod"))
-
-    burst_cores = None
-    catch_up_s = None
-    observed_s = None
-    returned_s = None if times.release_s is None else answered_at_s(history, times.release_s)
-    if returned_s is not None:
-        burst_cores = peak_value(samples_between(cores, returned_s, times.end_s))
-        catch_up_s = _catch_up_s(row, history, times, returned_s)
-        observed_s = round(times.end_s - returned_s, 1)
-
+    catch_up = _measure_catch_up(row, history, times)
     return ShipperResult(
         shipper=name,
         written=row["written"],
         delivered=row["delivered"],
         lost=_count_lost(row),
         backlog=row["backlog"],
-        evicted=row.get("unsent_at_pod_end", row["gone_with_pod"]) if had_evictions else 0,
-        stuck=_is_stuck(row, history, times),
-        filtered=_count_filtered(row),
+        evicted=row["unsent_at_pod_end"] if had_evictions else 0,
+        stuck=row["stuck"],
+        filtered=row["filtered"],
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
         disk_bytes_max=peak_value(history.samples("shipper_disk_bytes", name)),
-        cpu_us_per_line=_cpu_us_per_line(cores, row["written"]),
-        cpu_burst_cores=burst_cores,
-        catch_up_s=catch_up_s,
-        observed_after_return_s=observed_s,
+        cpu_us_per_line=_cpu_us_per_line(row, history),
+        cpu_burst_cores=catch_up.peak_cores,
+        catch_up_s=catch_up.took_s,
+        observed_after_return_s=catch_up.observed_s,
         restarts=int(peak_value(history.samples("shipper_restarts_total", name)) or 0),
         oom_kills=int(peak_value(history.samples("shipper_oom_kills_total", name)) or 0),
         missing_periods=missing_periods,
@@ -246,60 +242,81 @@ def _count_lost(counts: Mapping[str, Any]) -> int:
 
 
 def _count_filtered(counts: Mapping[str, Any]) -> int:
-    """Return the lines that a config drops on purpose. Older histories do not count them."""
-    filtered = counts.get("filtered")
+    filtered = counts.get("filtered")  # Older histories do not count these lines.
     return filtered if isinstance(filtered, int) else 0
 
 
-def _cpu_us_per_line(cores: Series, lines: int) -> float | None:
+def _cpu_us_per_line(row: _Row, history: History) -> float | None:
     cpu_s = sum(
-        (sample.at_s - previous.at_s) * sample.value
-        for previous, sample in pairwise(cores)
-        if sample.value is not None
+        (cores.at_s - previous.at_s) * cores.value
+        for previous, cores in pairwise(history.samples("shipper_cpu_cores", row["shipper"]))
+        if cores.value is not None
     )
-    return round(1e6 * cpu_s / lines, 1) if cpu_s and lines else None
+    return round(1e6 * cpu_s / row["written"], 1) if cpu_s and row["written"] else None
 
 
-def _is_backlog_in_evicted_pods(
-    row: _Row, history: History, missing: Sequence[MissingPeriod]
-) -> bool:
-    """Return whether lines stopped arriving after an eviction whose pod is still terminating."""
-    if not row.get("stuck") or not missing:
+def _measure_catch_up(row: _Row, history: History, times: RunTimes) -> _CatchUp:
+    """Measure the time from Kafka's return until the shipper lagged no more than usual."""
+    returned_s = None if times.release_s is None else answered_at_s(history, times.release_s)
+    if returned_s is None:
+        return _CatchUp()
+
+    written = steady_values(history.samples("log_written_lines"), times) or [0.0]
+    lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
+
+    # The undelivered lines include those that will never come, so the threshold must too.
+    undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
+    never_coming = row["dropped"] + row["unaccounted"] + row["filtered"]
+    normal_lines = never_coming + steady_peak(undelivered, times) + NORMAL_LAG_S * lines_per_s
+
+    lags = timed_values(samples_between(undelivered, returned_s, times.end_s))
+    caught_up_s = next((at_s for at_s, lines in lags if lines <= normal_lines), None)
+    cores = history.samples("shipper_cpu_cores", row["shipper"])
+    return _CatchUp(
+        took_s=None if caught_up_s is None else round(caught_up_s - returned_s, 1),
+        observed_s=round(times.end_s - returned_s, 1),
+        peak_cores=peak_value(samples_between(cores, returned_s, times.end_s)),
+    )
+
+
+# Rows of older histories
+
+
+def _upgrade_row(
+    stored: _Row, missing: Sequence[MissingPeriod], history: History, times: RunTimes
+) -> _Row:
+    row = stored.copy()
+    if "unsent_at_pod_end" not in stored:
+        # Such a row counted the lines of evicted pods as a backlog until the pods were deleted.
+        if stored.get("stuck") and _are_missing_since_eviction(missing, history):
+            row["gone_with_pod"] += row["backlog"]
+            row["backlog"] = 0
+        row["unsent_at_pod_end"] = row["gone_with_pod"]
+
+    row["filtered"] = _count_filtered(row)
+    row["stuck"] = row["backlog"] != 0 and _is_stuck(row, history, times)
+    return row
+
+
+def _are_missing_since_eviction(missing: Sequence[MissingPeriod], history: History) -> bool:
+    """Return whether an evicted pod still exists, and no line went missing before the evictions."""
+    if not missing:
         return False
 
     pod_events = list(history.events_of("pod"))
     evicted_at_s = {event["pod"]: event.at_s for event in pod_events if is_eviction(event)}
     deleted = {event["pod"] for event in pod_events if event["change"] == "deleted"}
-    if deleted.issuperset(evicted_at_s):
-        return False
+    still_terminating = evicted_at_s.keys() - deleted
 
     first_missing_s, _, _ = missing[0]
-    return first_missing_s >= min(evicted_at_s.values())
+    return bool(still_terminating) and first_missing_s >= min(evicted_at_s.values())
 
 
 def _is_stuck(row: _Row, history: History, times: RunTimes) -> bool:
-    if not row["backlog"]:
-        return False
     if "stuck" in row:
         return bool(row["stuck"])
 
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
     recent = samples_between(undelivered, times.end_s - PROGRESS_WINDOW_S, times.end_s)
     lines = present_values(recent)
-    return not lines or lines[-1] >= max(lines)
-
-
-def _catch_up_s(row: _Row, history: History, times: RunTimes, returned_s: float) -> float | None:
-    """Return the time from Kafka's return until only the usual lag was still to come."""
-    written = steady_values(history.samples("log_written_lines"), times) or [0.0]
-    lines_per_s = (written[-1] - written[0]) / (times.steady_end_s - times.settled_s)
-
-    # The undelivered lines include those that will never come, so the threshold must too.
-    undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
-    never_coming = row["dropped"] + row["unaccounted"] + _count_filtered(row)
-    normal_lines = never_coming + steady_peak(undelivered, times) + NORMAL_LAG_S * lines_per_s
-
-    for at_s, lines in timed_values(samples_between(undelivered, returned_s, times.end_s)):
-        if lines <= normal_lines:
-            return round(at_s - returned_s, 1)
-    return None
+    return not lines or lines[-1] >= max(lines)  # Without samples, nothing shows any progress.

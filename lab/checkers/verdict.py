@@ -175,6 +175,7 @@ class Verdict(VerdictPart):
         return any(result.missing_by_shipper != 0 for result in self.shippers)
 
     def as_measured(self) -> Self:
+        """Return a copy whose links are as they were before a doubt made them unknown."""
         return self.model_copy(update={"links": [result.as_measured() for result in self.links]})
 
     def link(self, number: int) -> LinkResult:

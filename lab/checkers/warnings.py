@@ -64,14 +64,14 @@ def _wrong_caps(run: MeasuredRun) -> Iterator[str]:
 
 def _saturation(run: MeasuredRun) -> Iterator[str]:
     grace_s = run.history.experiment.shape.node_grace_period_s
-    short_of_cpu = [
+    lost_in_shortage = [
         node
         for node, lost_s in first_loss_times_s(run.history, run.times).items()
         if find_shortage(run.history, node, (lost_s - grace_s, lost_s))
     ]
-    if short_of_cpu and "saturation" not in run.doubts:
+    if lost_in_shortage and "saturation" not in run.doubts:
         yield (
-            f"the machine itself was saturated before it lost {join_names(short_of_cpu)}, "
+            f"the machine itself was saturated before it lost {join_names(lost_in_shortage)}, "
             "so the number of lost nodes may be too high"
         )
 
