@@ -35,7 +35,7 @@ CAP_SHARE_MIN = 0.9
 CPU_INTERVAL_S = 2.0
 """A sample of CPU use covers this time before it."""
 STALL_S = 4.0
-"""A node that is held up for this long has stalled. Its runtime is probed at this interval."""
+"""A node that is held up for this long has stalled."""
 STALL_GAP_S_MAX = STALL_S
 """Stalls that are this close to each other count as one."""
 
@@ -63,12 +63,14 @@ def high_steal_share(history: History) -> float | None:
 
 def find_stalls(history: History) -> list[Stall]:
     """Return the periods in which the machine kept most nodes short of CPU."""
-    suspect_periods = (
-        _long_waits_s(history) if _has_wait_series(history) else _slow_calls_s(history)
-    )
+    if _has_wait_series(history):
+        suspect_periods_by_node = _long_waits_by_node(history)
+    else:
+        suspect_periods_by_node = _slow_calls_by_node(history)
+    node_count = len(suspect_periods_by_node)
 
     shortages_by_period = defaultdict(list)
-    for node, periods_s in suspect_periods.items():
+    for node, periods_s in suspect_periods_by_node.items():
         for period_s in periods_s:
             if shortage := find_shortage(history, node, period_s):
                 shortages_by_period[period_s].append(shortage)
@@ -77,9 +79,9 @@ def find_stalls(history: History) -> list[Stall]:
     for period_s in shortages_by_period:
         shortage_by_node = _shortages_during(period_s, shortages_by_period)
         count = len(shortage_by_node)
-        if count > len(suspect_periods) / 2:
-            first = shortage_by_node[min(shortage_by_node)]
-            description = f"{count} nodes stalled; while {first.node} did, {first.description}"
+        if count > node_count / 2:
+            example = shortage_by_node[min(shortage_by_node)]
+            description = f"{count} nodes stalled; while {example.node} did, {example.description}"
             stalls.append(Stall(period_s, description))
     return _merge_stalls(stalls)
 
@@ -88,8 +90,8 @@ def _has_wait_series(history: History) -> bool:
     return bool(history.targets(WAIT_SERIES))
 
 
-def _long_waits_s(history: History) -> dict[str, list[Period]]:
-    """Return for every node the time before each sample in which it waited long for a core."""
+def _long_waits_by_node(history: History) -> dict[str, list[Period]]:
+    """Return the `STALL_S` before each sample that shows a long wait for a core."""
     periods_s = {}
     for node in history.targets(WAIT_SERIES):
         waits = timed_values(history.samples(WAIT_SERIES, node))
@@ -97,7 +99,7 @@ def _long_waits_s(history: History) -> dict[str, list[Period]]:
     return periods_s
 
 
-def _slow_calls_s(history: History) -> dict[str, list[Period]]:
+def _slow_calls_by_node(history: History) -> dict[str, list[Period]]:
     periods_s: dict[str, list[Period]] = {node: [] for node in history.targets("cri_latency_ms")}
     for call in history.samples("cri_latency_ms"):
         took_s = (call.value or 0) / 1000
@@ -146,30 +148,30 @@ def find_shortage(history: History, node: str, period_s: Period) -> Shortage | N
     limits = recorded_limits.get(node, NodeLimits())
 
     if _has_wait_series(history):
-        contention = _find_long_wait(history, node, period_s)
+        evidence = _describe_long_wait(history, node, period_s)
     else:
-        contention = _find_busy_cpu(history, period_s, pinned_core_ids=limits.cpus)
-    if contention is None:
+        evidence = _describe_busy_cpu(history, period_s, pinned_core_ids=limits.cpus)
+    if evidence is None:
         return None
 
     used_cores = _mean_in_period(history, "node_cpu_cores", node, period_s)
     if used_cores is None or not limits.cap_cores:
-        return Shortage(node, period_s, contention)
+        return Shortage(node, period_s, evidence)  # Nothing shows that it reached its cap.
 
     cap_share = used_cores / limits.cap_cores
     if cap_share >= CAP_SHARE_MIN:
         return None
-    return Shortage(node, period_s, f"it got {cap_share:.0%} of its cap, and {contention}")
+    return Shortage(node, period_s, f"it got {cap_share:.0%} of its cap, and {evidence}")
 
 
-def _find_long_wait(history: History, node: str, period_s: Period) -> str | None:
+def _describe_long_wait(history: History, node: str, period_s: Period) -> str | None:
     wait_share = _mean_in_period(history, WAIT_SERIES, node, period_s)
     if wait_share is None or wait_share < WAIT_SHARE_MIN:
         return None
     return f"it waited for a core for {wait_share:.0%} of the time"
 
 
-def _find_busy_cpu(
+def _describe_busy_cpu(
     history: History, period_s: Period, pinned_core_ids: Sequence[int]
 ) -> str | None:
     """Return a clause if the whole machine was busy, or the one core to which a node is pinned."""

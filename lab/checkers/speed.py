@@ -1,18 +1,14 @@
 """Measures whether the machine kept the speed for which the nodes' CPU limits (*caps*) were set.
 
 Under a fixed cap, a faster machine is a larger node, and a shared machine can double its speed
-within a minute. That matters most in the *flood*, when the logs of Kafka's outage are shipped. A
-probe times a fixed piece of *work*, so more milliseconds mean a slower machine.
+within a minute. That matters most in the *flood*, when the logs of Kafka's outage are shipped.
 
-A run may be compared with another one, its *control*. That decides the *reference* speed:
-
-* A run that keeps its control's caps has the control's speed as its reference.
-* A run that sets its own caps has its own steady phase. If it has a control, it may also slow down
-  in the flood as much as the control did.
+A probe times a fixed computation, and this *work time* is compared with a reference: 6 ms against
+4 ms is 1.5 times as slow. The reference is the run's own steady phase, unless the run reuses the
+caps of a *control*, the run that it is compared with. `history.sizing` records how caps were set.
 """
 
-from operator import attrgetter
-from statistics import median
+from statistics import median, median_high
 from typing import NamedTuple
 
 from lab.checkers.periods import Period, merge_periods
@@ -26,7 +22,7 @@ SAMPLES_MIN = 5
 SPEED_FACTOR_MAX = 1.3
 """A larger change matters. Chosen: twice the 15 % by which a shared machine drifts between runs."""
 
-# These fields of a stored sizing have the speed of the run whose caps are kept.
+# A run that reuses a control's caps finds the control's work times in these fields of its sizing.
 STEADY_SETTING = "caps_host_work_ms"
 FLOOD_SETTING = "caps_flood_host_work_ms"
 
@@ -34,83 +30,72 @@ DEFAULT_FLOOD_S = 90.0
 """The planned length of the flood in runs that are too old to have recorded their plan."""
 WINDOW_S = 30.0
 """A slowdown must last this long, which covers the time until Kubernetes marks a node NotReady."""
-STEP_S = 5.0
-"""The window slides in steps of this length."""
+WINDOW_STEP_S = 5.0
 
 
 class SpeedChange(NamedTuple):
-    """Holds the factor by which the speed differed, and a clause that says so."""
+    """Says how many times as fast or as slow the machine was."""
 
     factor: float
+    description: str  # For example "the machine was 1.5 times as fast as when the caps were set".
+
+
+class SlowPeriod(NamedTuple):
+    """Holds a slow period, and describes its median slowdown."""
+
+    period: Period
     description: str
 
 
 class _Reference(NamedTuple):
-    """Holds the speed to compare with, and words such as "when the caps were set"."""
-
     work_ms: float
-    origin: str
+    origin: str  # For example "when the caps were set".
 
 
-# Comparing a run with its reference, for the verdict
+# Comparing a run with its reference
 
 
 def measure_speed_up(history: History, times: RunTimes) -> SpeedChange | None:
-    """Return how much faster the machine was in its fastest period, if that matters."""
-    reference = _reference(history, times)
-    work_ms = _fastest_work_ms(history, times)
+    """Return how much faster the machine was around the flood, or None if not by much."""
+    reference = _caps_reference(history, times)
+    work_ms = _shortest_work_ms(history, times)
     if reference is None or work_ms is None:
         return None
     return _change_if_large(reference.work_ms / work_ms, f"as fast as {reference.origin}")
 
 
-def measure_slowdown(history: History, times: RunTimes, period_s: Period) -> SpeedChange | None:
-    """Return how much slower the machine was in the period, if that matters."""
-    reference = _reference(history, times)
-    work_ms = _median_work_ms(history, period_s)
+def measure_slowdown(history: History, times: RunTimes, period: Period) -> SpeedChange | None:
+    """Return how much slower the machine was in the period, or None if not by much."""
+    reference = _slowdown_reference(history, times)
+    work_ms = _median_work_ms(history, period)
     if reference is None or work_ms is None:
         return None
-
-    # A flood itself slows down cores that share a cache. Kept caps already allow for that.
-    expected_slowdown = history.sizing.control_flood_slowdown
-    if expected_slowdown and not _keeps_caps(history):
-        origin = "expected from the flood of the run that it is compared with"
-        reference = _Reference(reference.work_ms * expected_slowdown, origin)
     return _change_if_large(work_ms / reference.work_ms, f"as slow as {reference.origin}")
 
 
-def find_slow_periods(
-    history: History, times: RunTimes, factor_min: float
-) -> dict[Period, SpeedChange]:
-    """Return the periods in which the machine was slow, each with its median change.
+def find_slow_periods(history: History, times: RunTimes, factor_min: float) -> list[SlowPeriod]:
+    """Return the periods whose slowdown exceeds both `factor_min` and `SPEED_FACTOR_MAX`."""
+    slow_steps = []
+    step_s = times.steady_end_s
+    while step_s < times.end_s:
+        # The window is centred on the step, because a median changes when its middle does.
+        window_begin_s = max(step_s - WINDOW_S / 2, times.steady_end_s)
+        change = measure_slowdown(history, times, (window_begin_s, window_begin_s + WINDOW_S))
+        if change and change.factor > factor_min:
+            slow_steps.append((step_s, change))
+        step_s += WINDOW_STEP_S
 
-    A slowdown must exceed both `factor_min` and `SPEED_FACTOR_MAX`.
-    """
-    changes = _sliding_slowdowns(history, times)
-    slow_steps = {at_s: change for at_s, change in changes.items() if change.factor > factor_min}
-
-    slow_periods = {}
-    for begin_s, end_s in merge_periods([(at_s, at_s + STEP_S) for at_s in slow_steps], WINDOW_S):
-        in_period = [change for at_s, change in slow_steps.items() if begin_s <= at_s < end_s]
-        in_period.sort(key=attrgetter("factor"))
-        slow_periods[begin_s, end_s] = in_period[len(in_period) // 2]
+    slow_periods = []
+    step_periods = [(at_s, at_s + WINDOW_STEP_S) for at_s, _ in slow_steps]
+    for begin_s, end_s in merge_periods(step_periods, gap_s=WINDOW_S):
+        typical = median_high(change for at_s, change in slow_steps if begin_s <= at_s < end_s)
+        slow_periods.append(SlowPeriod((begin_s, end_s), typical.description))
     return slow_periods
 
 
-def _sliding_slowdowns(history: History, times: RunTimes) -> dict[float, SpeedChange]:
-    changes = {}
-    step_s = times.steady_end_s
-    while step_s < times.end_s:
-        # A step is at the middle of its window, because the median changes when the middle does.
-        begin_s = max(step_s - WINDOW_S / 2, times.steady_end_s)
-        if change := measure_slowdown(history, times, (begin_s, begin_s + WINDOW_S)):
-            changes[step_s] = change
-        step_s += STEP_S
-    return changes
-
-
-def _reference(history: History, times: RunTimes) -> _Reference | None:
-    if _keeps_caps(history):
+def _caps_reference(history: History, times: RunTimes) -> _Reference | None:
+    if _reuses_caps(history):
+        # The control's flood decided its result, so its speed at that time is preferred.
         work_ms = history.sizing.caps_flood_host_work_ms or history.sizing.caps_host_work_ms
         origin = "in the run that set the caps"
     else:
@@ -119,26 +104,37 @@ def _reference(history: History, times: RunTimes) -> _Reference | None:
     return _Reference(work_ms, origin) if work_ms else None
 
 
+def _slowdown_reference(history: History, times: RunTimes) -> _Reference | None:
+    """Let a run with its own caps slow down as much as its control did in the flood."""
+    reference = _caps_reference(history, times)
+    control_slowdown = history.sizing.control_flood_slowdown
+    if reference is None or not control_slowdown or _reuses_caps(history):
+        return reference
+
+    origin = "expected from the flood of the run that it is compared with"
+    return _Reference(reference.work_ms * control_slowdown, origin)
+
+
 def _change_if_large(factor: float, comparison: str) -> SpeedChange | None:
     if factor <= SPEED_FACTOR_MAX:
         return None
     return SpeedChange(factor, f"the machine was {factor:.1f} times {comparison}")
 
 
-# Comparing two runs
+# Passing a control's speed on to later runs
 
 
 def is_compared(history: History) -> bool:
-    """Return whether the run has a control."""
-    return history.sizing.is_compared or _keeps_caps(history)
+    """Return whether the run has a control, with or without reusing its caps."""
+    return history.sizing.is_compared or _reuses_caps(history)
 
 
-def _keeps_caps(history: History) -> bool:
-    return bool(history.sizing.caps_host_work_ms)
+def _reuses_caps(history: History) -> bool:
+    return bool(history.sizing.caps_host_work_ms)  # This is only recorded with a control's caps.
 
 
 def reference_settings(history: History) -> dict[str, float]:
-    """Return the speeds that a later run stores in its sizing if it keeps this run's caps.
+    """Return the work times that a later run stores in its sizing if it reuses this run's caps.
 
     An example is `{"caps_host_work_ms": 4.1, "caps_flood_host_work_ms": 4.5}`.
     """
@@ -146,25 +142,25 @@ def reference_settings(history: History) -> dict[str, float]:
     if times is None:
         return {}
 
-    if _keeps_caps(history):
+    if _reuses_caps(history):
         steady_ms = history.sizing.caps_host_work_ms
-        fastest_ms = history.sizing.caps_flood_host_work_ms
+        flood_ms = history.sizing.caps_flood_host_work_ms
     else:
         steady_ms = _median_work_ms(history, times.steady_period_s)
-        fastest_ms = _fastest_work_ms(history, times)
+        flood_ms = _shortest_work_ms(history, times)  # `measure_speed_up` uses the same figure.
 
-    speeds = {STEADY_SETTING: steady_ms, FLOOD_SETTING: fastest_ms}
-    return {name: work_ms for name, work_ms in speeds.items() if work_ms}
+    settings = {STEADY_SETTING: steady_ms, FLOOD_SETTING: flood_ms}
+    return {name: work_ms for name, work_ms in settings.items() if work_ms}
 
 
 def flood_slowdown(history: History) -> float | None:
-    """Return how many times as slow a control was in its flood as before, if it was slower."""
+    """Return by what factor the flood slowed down the machine, as it can if cores share a cache."""
     times = RunTimes.from_history(history)
     if times is None:
         return None
 
     steady_ms = _median_work_ms(history, times.steady_period_s)
-    flood_ms = _median_work_ms(history, _after_last_heal_s(history, times, flood_lengths=1))
+    flood_ms = _median_work_ms(history, _period_after_outage(times, _flood_length_s(history)))
     if not steady_ms or not flood_ms or flood_ms <= steady_ms:
         return None
     return round(flood_ms / steady_ms, 3)
@@ -184,29 +180,32 @@ def describe_change(reference_ms: float, work_ms: float) -> str | None:
 # Reading the probe
 
 
-def _fastest_work_ms(history: History, times: RunTimes) -> float | None:
-    """Return the best speed of the three periods in which a fast machine can avert a failure."""
-    periods_s = (
-        times.judged_s,  # All the time after the steady phase.
-        _after_last_heal_s(history, times, flood_lengths=1),  # The flood.
-        _after_last_heal_s(history, times, flood_lengths=2),  # Also the return of the lost nodes.
-    )
-    medians_ms = [_median_work_ms(history, period_s) for period_s in periods_s]
+def _shortest_work_ms(history: History, times: RunTimes) -> float | None:
+    """Return the lowest median of the three periods in which a fast machine can avert a failure."""
+    flood_s = _flood_length_s(history)
+    flood = _period_after_outage(times, flood_s)
+    flood_and_return_of_nodes = _period_after_outage(times, 2 * flood_s)
+
+    periods = (times.judged_s, flood, flood_and_return_of_nodes)
+    medians_ms = [_median_work_ms(history, period) for period in periods]
     return min((median_ms for median_ms in medians_ms if median_ms), default=None)
 
 
-def _after_last_heal_s(history: History, times: RunTimes, flood_lengths: int) -> Period:
-    length_s = flood_lengths * (planned_flood_s(history) or DEFAULT_FLOOD_S)
+def _period_after_outage(times: RunTimes, length_s: float) -> Period:
     return times.from_release_s, min(times.end_s, times.from_release_s + length_s)
+
+
+def _flood_length_s(history: History) -> float:
+    return planned_flood_s(history) or DEFAULT_FLOOD_S
 
 
 def planned_flood_s(history: History) -> float | None:
     """Return the length of the flood for which the caps were set, if the run recorded it."""
-    figures = history.sizing.sizing
+    figures = history.sizing.sizing  # The inner field has the figures of the sizing step.
     return figures.planned_flood_s if figures else None
 
 
-def _median_work_ms(history: History, period_s: Period) -> float | None:
-    samples = samples_between(history.samples(SERIES), *period_s)
+def _median_work_ms(history: History, period: Period) -> float | None:
+    samples = samples_between(history.samples(SERIES), *period)
     values_ms = [work_ms for work_ms in present_values(samples) if work_ms > 0]
     return median(values_ms) if len(values_ms) >= SAMPLES_MIN else None

@@ -3,7 +3,9 @@
 A *time-lapse* shortens a long outage of Kafka. During a short pause of the broker, the pods write
 as many log lines as they usually do in `workload.backlog_s`. The `backlog` events of the history
 mark the begin and the end of that pause. In the *flood* that follows, the pods' sidecars ship these
-lines as fast as the nodes' CPU limits (*caps*) allow. `asked_s` and `written_s` count logs.
+lines as fast as the nodes' CPU limits (*caps*) allow.
+
+`asked_s` and `written_s` are amounts of logs: at usually 100 lines a second, 48,000 are 480 s.
 """
 
 from pydantic import Field
@@ -53,7 +55,8 @@ def measure_backlog(history: History) -> Backlog | None:
     if pause_end is None:
         return None
 
-    pause_begin = history.first_event("backlog", state="pause") or pause_end  # Events can be lost.
+    # If a damaged history lacks the begin, the pause is reported as 0 s long.
+    pause_begin = history.first_event("backlog", state="pause") or pause_end
     lines = int(pause_end.get("written") or 0)
     return Backlog(
         pause_s=round(pause_end.at_s - pause_begin.at_s, 1),
@@ -68,7 +71,7 @@ def measure_backlog(history: History) -> Backlog | None:
 def _usual_lines_per_s(history: History) -> float:
     workload = history.experiment.workload
 
-    # Only a simulated run has a second workload in its header, scaled to the size of its cluster.
+    # The simulator overrides the experiment's rate to suit its cluster, and records that here.
     settings = history.header.get("settings") or {}
     scaled_workload = settings.get("workload", {})
     requests_per_s: float = scaled_workload.get("requests_per_s", workload.requests_per_s)

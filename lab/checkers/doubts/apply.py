@@ -1,11 +1,10 @@
-"""Checks the doubts of a run, and makes the links and limits that they could explain unknown.
+"""Looks for reasons to distrust a run, and changes the affected results to "unknown".
 
-A *doubt* is a check for something other than the experiment that could explain the result of a
-*link* (a step of the cascade, which *fired* or stayed *quiet*) or a *limit* (an SLO). A *raised*
-doubt appears in the verdict.
+A run has one result for each *link* (a step of the cascade, which fired or stayed quiet) and for
+each *limit* (an SLO). A *doubt* is a check for an outside problem that could explain such a result.
 
-A *conditional* doubt is raised only if it explains a result that matters. Every other doubt is
-always raised, and forbids the answer "held", which says that the platform stayed healthy.
+For example, the doubt "saturation" *finds* that the machine was overloaded from 120 to 180 s. If
+link 3 (lost nodes) fired at 150 s, the verdict reports the doubt, and link 3 becomes unknown.
 """
 
 from collections.abc import Sequence
@@ -25,53 +24,62 @@ from lab.core.formatting import join_with_and
 
 @dataclass(frozen=True, slots=True)
 class RaisedDoubts:
-    """Holds the raised doubts, and whether one of them rules out that the platform held."""
+    """Holds the doubts that the verdict reports."""
 
     results: list[DoubtResult]
-    rules_out_held: bool
+    rules_out_held: bool  # The verdict must not say that the platform stayed healthy ("held").
 
 
 def check_doubts(run: MeasuredRun, crashes: Crashes) -> RaisedDoubts:
-    """Check every doubt, and work out what each finding could explain. Errors go to `crashes`."""
+    """Return the doubts to report. A check that crashes is noted in `crashes`, and skipped."""
+    candidates = _find_candidates(run, crashes)
+    all_findings = [finding for _, finding in candidates]
+
+    reported: list[DoubtResult] = []
+    rules_out_held = False
+    for doubt, finding in candidates:
+        explained = crashes.attempt(find_explained, finding, all_findings, run) or Explained([], [])
+        result = _as_result(doubt, finding, explained, run)
+        if not doubt.is_conditional:
+            reported.append(result)
+            rules_out_held = True
+        elif _is_worth_reporting(result, reported, run):
+            reported.append(result)
+    return RaisedDoubts(reported, rules_out_held)
+
+
+def _find_candidates(run: MeasuredRun, crashes: Crashes) -> list[tuple[Doubt, Finding]]:
     candidates = []
     for doubt in DOUBTS:
         if run.has_steady_phase or not doubt.needs_steady_phase:
             candidates += [(doubt, finding) for finding in crashes.collect(doubt.find, run)]
-    all_findings = [finding for _, finding in candidates]
-
-    raised: list[DoubtResult] = []
-    for doubt, finding in candidates:
-        explained = crashes.attempt(find_explained, finding, all_findings, run)
-        if explained is None:  # The search crashed.
-            explained = Explained(links=[], limits=[])
-
-        result = _as_result(doubt, finding, explained, run)
-        if not doubt.is_conditional or (_matters(result, run) and not _is_repeated(result, raised)):
-            raised.append(result)
-
-    rules_out_held = any(not doubt.is_conditional for doubt, _ in candidates)
-    return RaisedDoubts(raised, rules_out_held)
+    return candidates
 
 
-def _matters(result: DoubtResult, run: MeasuredRun) -> bool:
-    """Return whether a doubt explains a limit, a link that must fire, or one that decides."""
-    expected = run.history.experiment.expected
-    if result.limits or set(result.links).intersection(expected.links):
-        return True
-
-    deciding = [link for link in run.hypothesis if link.link in result.links]
-    has_failed_as_expected = run.answer == "deviated" and expected.verdict == "deviated"
-    if has_failed_as_expected:  # That answer does not rest on the links that stayed quiet.
-        return any(link.status == "fired" for link in deciding)
-    return bool(deciding)
-
-
-def _is_repeated(result: DoubtResult, raised: Sequence[DoubtResult]) -> bool:
+def _is_worth_reporting(
+    result: DoubtResult, reported: Sequence[DoubtResult], run: MeasuredRun
+) -> bool:
+    """Return whether a finding affects the verdict, and adds to its doubt's earlier findings."""
     if result.limits:
-        return False  # A limit can need the periods of several findings, so none is redundant.
+        return True  # It can take several findings to explain one limit, so all are reported.
 
-    links = set(result.links)
-    return any(earlier.name == result.name and links <= set(earlier.links) for earlier in raised)
+    link_numbers = set(result.links)
+    same_doubt = [earlier for earlier in reported if earlier.name == result.name]
+    is_repetition = any(link_numbers.issubset(earlier.links) for earlier in same_doubt)
+    return bool(link_numbers & _decisive_link_numbers(run)) and not is_repetition
+
+
+def _decisive_link_numbers(run: MeasuredRun) -> set[int]:
+    """Return the links that are expected to fire, and those on which the run's answer rests."""
+    expected = run.history.experiment.expected
+
+    # If the platform failed ("deviated") as expected, more fired links would not change the answer.
+    has_failed_as_expected = run.answer == "deviated" and expected.verdict == "deviated"
+    if has_failed_as_expected:
+        behind_answer = {result.link for result in run.hypothesis if result.status == "fired"}
+    else:
+        behind_answer = {result.link for result in run.hypothesis}
+    return behind_answer.union(expected.links)
 
 
 def _as_result(
@@ -80,15 +88,15 @@ def _as_result(
     return DoubtResult(
         name=doubt.name,
         reason=finding.reason,
-        failure_periods_s=_judged_periods_s(finding.explains_failures, run),
-        quiet_periods_s=_judged_periods_s(finding.explains_passes, run),
+        failure_periods_s=_judged_periods_s(finding.failure_scope, run),
+        quiet_periods_s=_judged_periods_s(finding.pass_scope, run),
         links=explained.links,
         limits=explained.limits,
     )
 
 
 def _judged_periods_s(scope: Scope | None, run: MeasuredRun) -> list[Period]:
-    """Cut the periods in which a finding applied to the time after the steady phase."""
+    """Return the periods of a scope, clipped to the time after the steady phase."""
     if scope is None:
         return []
 
@@ -105,18 +113,18 @@ def mark_doubted_links(
     links: Sequence[LinkResult], raised: Sequence[DoubtResult]
 ) -> list[LinkResult]:
     """Return the links, with each doubted one made unknown, and removed as another link's cause."""
-    doubted = {number for result in raised for number in result.links}
+    doubted = {number for doubt in raised for number in doubt.links}
 
     marked = []
-    for link in links:
-        if link.link in doubted:
-            names = [result.name for result in raised if link.link in result.links]
-            outcome = "it fired" if link.status == "fired" else "it stayed quiet"
-            marked.append(link.as_doubted(_describe_doubted(outcome, link.reason, names)))
-        elif link.after in doubted:  # `after` is the link that caused this one.
-            marked.append(link.model_copy(update={"after": None, "lag_s": None}))
+    for result in links:
+        if result.link in doubted:
+            names = [doubt.name for doubt in raised if result.link in doubt.links]
+            outcome = "it fired" if result.status == "fired" else "it stayed quiet"
+            marked.append(result.as_doubted(_describe_doubted(outcome, result.reason, names)))
+        elif result.after in doubted:  # `after` is the link that caused this one.
+            marked.append(result.model_copy(update={"after": None, "lag_s": None}))
         else:
-            marked.append(link)
+            marked.append(result)
     return marked
 
 
@@ -126,7 +134,7 @@ def mark_doubted_limits(
     """Return the limits, with each doubted one made unknown."""
     marked = []
     for limit in limits:
-        names = [result.name for result in raised if limit.name in result.limits]
+        names = [doubt.name for doubt in raised if limit.name in doubt.limits]
         if names:
             reason = _describe_doubted(f"it was {limit.status}", limit.reason, names)
             marked.append(limit.model_copy(update={"status": "unknown", "reason": reason}))

@@ -1,9 +1,9 @@
-"""Checks whether the run finished, and whether its history is whole.
+"""Checks whether the run finished, and whether its history is complete.
 
-Each function that yields a `Finding` is a *doubt*: a reason not to trust a result. Its docstring is
-its entry in the manual. A finding keeps the run from counting as healthy, and makes the results in
-its scopes unknown. A *pass* is a step of the cascade (*link*) that stayed *quiet*, or an SLO
-(*limit*) that was *kept*.
+Each check yields a `Finding` for every reason to distrust the run, and its docstring is printed in
+the manual. Any finding keeps the run from counting as healthy. One with a `Scope` also changes the
+results that it "could explain" to unknown. For example, if a run is aborted, a step of the cascade
+that has not happened (a *quiet link*) or an SLO that is met so far (a *kept limit*) proves nothing.
 """
 
 from collections import defaultdict
@@ -20,9 +20,6 @@ from lab.checkers.verdict import RunStatus
 from lab.core.reasons import ReasonCode
 from lab.history.history import Event, History
 
-CRASH_GAP_S_MAX = ONSET_S
-"""Crashes this close form one period, since each can explain failures for this long anyway."""
-
 
 class EndStatus(NamedTuple):
     """Says how a run ended. The reason may be empty."""
@@ -32,7 +29,7 @@ class EndStatus(NamedTuple):
 
 
 def read_end_status(history: History) -> EndStatus:
-    """Read the last `end` event. A run without one counts as interrupted."""
+    """Read the last `end` event. If it is missing or has no valid status, the run was cut off."""
     end = history.last_event("end")
     if end is None or end.get("status") not in {"completed", "aborted", "interrupted"}:
         return EndStatus("interrupted", "the history ends without an end event")
@@ -53,12 +50,11 @@ def unfinished_run(run: MeasuredRun) -> Iterator[Finding]:
     if end.reason:
         reason += f": {end.reason}"
 
-    if run.history.first_event("phase", phase="recovery", state="end"):
-        # Only the healing or the clean-up failed, so every link and limit had its full time.
-        yield Finding(reason)
+    was_watched_to_the_end = run.history.first_event("phase", phase="recovery", state="end")
+    if was_watched_to_the_end:
+        yield Finding(reason)  # Only the clean-up failed, so each single result is still valid.
     else:
-        # The time after the end was not watched, and could have had a failure.
-        yield Finding(reason, explains_passes=Scope(periods_s=since(run.times.end_s)))
+        yield Finding(reason, pass_scope=Scope(periods_s=since(run.times.end_s)))
 
 
 def missing_events(run: MeasuredRun) -> Iterator[Finding]:
@@ -66,13 +62,13 @@ def missing_events(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results, and later failures.
     """
-    # Events are numbered without holes. The first hole covers all later ones.
+    # Events are numbered consecutively. Everything after the first hole is distrusted.
     for earlier, later in pairwise(run.history.events):
         if later.seq > earlier.seq + 1:
             count = run.history.events_missing
             reason = f"{count:,} events are missing from the history: restore the file"
             after_hole = Scope(periods_s=since(earlier.at_s))
-            yield Finding(reason, explains_failures=after_hole, explains_passes=ALL_RESULTS)
+            yield Finding(reason, failure_scope=after_hole, pass_scope=ALL_RESULTS)
             return
 
 
@@ -81,19 +77,23 @@ def crashed_probe(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain results that read its series, at that time.
     """
-    crashes_by_probe: dict[str, list[Event]] = defaultdict(list)
+    for probe, crashes in _crashes_by_probe(run).items():
+        # A crash can explain failures up to `ONSET_S` later, so closer crashes form one period.
+        periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], gap_s=ONSET_S)
+        scope = Scope(periods_s=periods_s, series={crash["series"] for crash in crashes})
+        last_error = crashes[-1].get("reason")
+        reason = f"the probe {probe} crashed: {last_error}"
+        yield Finding(reason, failure_scope=scope, pass_scope=scope)
+
+
+def _crashes_by_probe(run: MeasuredRun) -> dict[str, list[Event]]:
+    crashes = defaultdict(list)
     for sample in run.history.events_of("sample"):
         has_crashed = sample["value"] is None and sample.reason_code == ReasonCode.PROBE_FAILED
         if has_crashed and sample.at_s <= run.times.end_s:
             probe = sample.get("probe", sample["series"])  # Not every sample names its probe.
-            crashes_by_probe[probe].append(sample)
-
-    for probe, crashes in crashes_by_probe.items():
-        periods_s = merge_periods([(crash.at_s, crash.at_s) for crash in crashes], CRASH_GAP_S_MAX)
-        scope = Scope(periods_s=periods_s, series={crash["series"] for crash in crashes})
-        last_error = crashes[-1].get("reason")
-        reason = f"the probe {probe} crashed: {last_error}"
-        yield Finding(reason, explains_failures=scope, explains_passes=scope)
+            crashes[probe].append(sample)
+    return crashes
 
 
 def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
@@ -102,7 +102,7 @@ def nothing_measured(run: MeasuredRun) -> Iterator[Finding]:
         yield Finding("the steady phase never ended, so there is nothing to compare with")
     if run.history.first_event("sample") is None:
         yield Finding("no samples were taken")
-    # An empty file proves that there was no load, whereas a missing one (None) says nothing.
+    # None means that the requests could not be read, which does not prove that there were none.
     if run.requests is not None and not run.requests:
         yield Finding("no user requests were recorded")
 

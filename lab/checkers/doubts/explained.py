@@ -1,17 +1,16 @@
-"""Decides which links and limits a finding could explain.
+"""Decides which results cannot be trusted, because an outside problem could explain them.
 
-A *finding* is a disturbance, such as a busy machine. Its *scopes* say which results it can affect,
-and when. A *link* is one step of the cascade, which fired or stayed quiet. A *limit* is an SLO,
-which was broken or kept. Within a scope:
+A failure is distrusted if the problem (a `Finding`) could have caused it, and a pass if the problem
+could have hidden a failure. Results come from *links* (steps of the cascade) and *limits* (SLOs).
 
-* A fired link is explained if its failure began in one of the scope's periods or up to `ONSET_S`
-  after it, and ended at most `RECOVERY_S` after it. Any other failure has another cause.
-* A broken limit is explained if it would be kept without the periods of all findings.
-* A quiet link or a kept limit is explained if the scope overlaps the time that it covers.
+For example, a machine that was overloaded from 100 to 120 s explains a link that fired at 130 s and
+recovered at 170 s. It does not explain one that fired at 160 s, or one that an injected fault
+caused. It explains a broken limit if the samples from the rest of the run satisfy that limit.
 """
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from lab.checkers.doubts.finding import Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
@@ -45,6 +44,11 @@ class Explained:
     limits: list[str]
 
 
+class _CheckedLimit(NamedTuple):
+    limit: Limit
+    period: Period  # The part of the run to which the limit applies.
+
+
 def find_explained(
     finding: Finding, all_findings: Sequence[Finding], run: MeasuredRun
 ) -> Explained:
@@ -52,40 +56,20 @@ def find_explained(
     links = []
     limits = []
 
-    if finding.explains_failures:
-        links += _explained_fired_links(finding.explains_failures, run)
-        all_scopes = [peer.explains_failures for peer in all_findings if peer.explains_failures]
-        broken = _limits_in_scope(finding.explains_failures, "broken", run)
-        limits += [limit for limit in broken if _is_kept_without(all_scopes, limit, run)]
+    if scope := finding.failure_scope:
+        links += _explained_fired_links(scope, run)
+        all_scopes = [peer.failure_scope for peer in all_findings if peer.failure_scope]
+        broken = _limits_in_scope(scope, "broken", run)
+        limits += [checked for checked in broken if _is_kept_outside(all_scopes, checked, run)]
 
-    if finding.explains_passes:
-        links += _explained_quiet_links(finding.explains_passes, run)
-        limits += _limits_in_scope(finding.explains_passes, "kept", run)
+    if scope := finding.pass_scope:
+        links += _explained_quiet_links(scope, run)
+        limits += _limits_in_scope(scope, "kept", run)
 
-    return Explained(sorted(links), [limit.name for limit in limits])
-
-
-def with_effects_of_lost_nodes(cause_s: Period, run: MeasuredRun) -> Period:
-    """Extend a finding's period over the collapse that it started by the loss of nodes, if it did.
-
-    A collapse goes on when the machine is back to normal. For example, a cause in (100, 120), lost
-    nodes in (110, 150) and a slow Consul in (170, 200) give (100, 200).
-    """
-    fired = fired_platform_links(run.links)
-    period_by_link = {result.link: _failure_period_s(result, run) for result in fired}
-    loss_period = period_by_link.get(NODE_LOSS_LINK)
-    if loss_period is None or not _could_be_effect(loss_period, cause_s):
-        return cause_s
-
-    since_s, _ = cause_s
-    effects = [(begin_s, end_s) for begin_s, end_s in period_by_link.values() if begin_s >= since_s]
-    # No effect begins before the cause, so the cause is part of the first merged period.
-    return merge_periods([cause_s, *effects], gap_s=ONSET_S)[0]
+    return Explained(sorted(links), [checked.limit.name for checked in limits])
 
 
-def _links_in_scope(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
-    results = [result for result in run.links if result.status == status]
-    return {result.link: result for result in results if result.link not in scope.except_links}
+# Links
 
 
 def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
@@ -96,12 +80,11 @@ def _explained_fired_links(scope: Scope, run: MeasuredRun) -> list[int]:
     for link, result in fired.items():
         if _was_fired_by_fault(result, run) or not scope.affects_any(LINKS[link].sources):
             continue
-        failure_s = _failure_period_s(result, run)
-        if any(_could_be_effect(failure_s, period_s) for period_s in scope.periods_s):
+        failure_period = _failure_period(result, run)
+        if any(_could_cause(period, failure_period) for period in scope.periods_s):
             explained.append(link)
 
-    # The metastable link only says that other links did not recover, which its evidence lists.
-    # It is explained if all of these links are.
+    # The metastable link only says that other links never recovered, and lists them as "still_out".
     if metastable and set(metastable.evidence["still_out"]) <= set(explained):
         explained.append(METASTABLE_LINK)
     return explained
@@ -114,22 +97,15 @@ def _explained_quiet_links(scope: Scope, run: MeasuredRun) -> list[int]:
     quiet = _links_in_scope(scope, "quiet", run)
     explained = {link for link in quiet if scope.affects_any(LINKS[link].sources)}
 
-    # The metastable link has no series of its own, but rests on the platform's links.
+    # A hidden failure of the platform (Kubernetes, Consul and so on) may also not have recovered.
     if METASTABLE_LINK in quiet and any(map(is_platform_link, explained)):
         explained.add(METASTABLE_LINK)
     return list(explained)
 
 
-def _failure_period_s(result: LinkResult, run: MeasuredRun) -> Period:
-    fired_at_s = result.fired_at_s or 0.0  # Only a link that did not fire lacks this time.
-    return fired_at_s, result.recovered_at_s or run.times.end_s
-
-
-def _could_be_effect(failure_s: Period, cause_s: Period) -> bool:
-    fired_s, recovered_s = failure_s
-    cause_begin_s, cause_end_s = cause_s
-    begins_in_time = cause_begin_s - ORDER_TOLERANCE_S <= fired_s <= cause_end_s + ONSET_S
-    return begins_in_time and recovered_s <= cause_end_s + RECOVERY_S
+def _links_in_scope(scope: Scope, status: Status, run: MeasuredRun) -> dict[int, LinkResult]:
+    results = [result for result in run.links if result.status == status]
+    return {result.link: result for result in results if result.link not in scope.except_links}
 
 
 def _was_fired_by_fault(result: LinkResult, run: MeasuredRun) -> bool:
@@ -138,57 +114,89 @@ def _was_fired_by_fault(result: LinkResult, run: MeasuredRun) -> bool:
     if result.link not in TRIGGER_LINKS:
         return False
 
-    # Kafka's outage and the backlog of logs name no fault, so their time has to tell.
-    fired_s, _ = _failure_period_s(result, run)
+    # Kafka's outage and its flood of logs do not record their cause, so any active fault counts.
+    fired_s, _ = _failure_period(result, run)
     faults = run.history.faults
     return any(fault.opened_s - ORDER_TOLERANCE_S <= fired_s <= fault.healed_s for fault in faults)
 
 
-def _limits_in_scope(scope: Scope, status: LimitStatus, run: MeasuredRun) -> list[Limit]:
+def _failure_period(result: LinkResult, run: MeasuredRun) -> Period:
+    fired_at_s = result.fired_at_s or 0.0  # Only a link that did not fire lacks this time.
+    return fired_at_s, result.recovered_at_s or run.times.end_s
+
+
+def _could_cause(cause_period: Period, failure_period: Period) -> bool:
+    fired_s, recovered_s = failure_period
+    earliest_s, latest_s = _onset_period(cause_period)
+    _, cause_end_s = cause_period
+    return earliest_s <= fired_s <= latest_s and recovered_s <= cause_end_s + RECOVERY_S
+
+
+def _onset_period(cause_period: Period) -> Period:
+    """Return when an effect can first be measured. Sampling can show it just before its cause."""
+    begin_s, end_s = cause_period
+    return begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S
+
+
+def extend_over_collapse(cause_period: Period, run: MeasuredRun) -> Period:
+    """Extend a finding's period over the failures that followed, if it caused the loss of nodes.
+
+    For example, a cause in (100, 120), lost nodes in (110, 150) and a slow Consul in (170, 200)
+    give (100, 200), because a collapse goes on when the machine is back to normal.
+    """
+    fired = fired_platform_links(run.links)
+    period_by_link = {result.link: _failure_period(result, run) for result in fired}
+    loss_period = period_by_link.get(NODE_LOSS_LINK)
+    if loss_period is None or not _could_cause(cause_period, loss_period):
+        return cause_period
+
+    since_s, _ = cause_period
+    effects = [(begin_s, end_s) for begin_s, end_s in period_by_link.values() if begin_s >= since_s]
+    # No effect begins before the cause, so the cause is part of the first merged period.
+    return merge_periods([cause_period, *effects], gap_s=ONSET_S)[0]
+
+
+# Limits
+
+
+def _limits_in_scope(scope: Scope, status: LimitStatus, run: MeasuredRun) -> list[_CheckedLimit]:
     names = {result.name for result in run.limits if result.status == status}
     limits = [limit for limit in run.history.experiment.limits if limit.name in names]
-    return [limit for limit in limits if _can_affect(scope, limit, run)]
+    periods = [(limit, checked_period_s(limit, run.history, run.times)) for limit in limits]
+    reached = [_CheckedLimit(limit, period) for limit, period in periods if period]
+    return [checked for checked in reached if _is_in_scope(checked, scope)]
 
 
-def _can_affect(scope: Scope, limit: Limit, run: MeasuredRun) -> bool:
-    # What cannot affect a link cannot affect a limit on the same series either.
-    series = {limit.definition.name, *limit.definition.sources}
-    unaffected_series = {name for link in scope.except_links for name in LINKS[link].sources}
-    if series & unaffected_series:
-        return False
-
-    period_s = checked_period_s(limit, run.history, run.times)
-    return period_s is not None and scope.overlaps(period_s) and scope.affects_any(series)
+def _is_in_scope(checked: _CheckedLimit, scope: Scope) -> bool:
+    series = {checked.limit.definition.name, *checked.limit.definition.sources}
+    excluded_series = {name for link in scope.except_links for name in LINKS[link].sources}
+    is_excluded = bool(series & excluded_series)
+    return not is_excluded and scope.overlaps(checked.period) and scope.affects_any(series)
 
 
-def _is_kept_without(scopes: Sequence[Scope], limit: Limit, run: MeasuredRun) -> bool:
-    """Return whether nothing breaks the limit outside the periods that the scopes could explain."""
-    excused_s = []
-    for scope in scopes:
-        if _can_affect(scope, limit, run):
-            for begin_s, end_s in scope.periods_s:
-                excused_s.append((begin_s - ORDER_TOLERANCE_S, end_s + ONSET_S))
+def _is_kept_outside(scopes: Sequence[Scope], checked: _CheckedLimit, run: MeasuredRun) -> bool:
+    """Return whether a broken limit is satisfied outside the periods that the scopes excuse."""
+    relevant = [scope for scope in scopes if _is_in_scope(checked, scope)]
+    excused_periods = [_onset_period(period) for scope in relevant for period in scope.periods_s]
+    other_periods = subtract_periods(checked.period, excused_periods)
+    if not other_periods:
+        return True
 
-    checked_s = checked_period_s(limit, run.history, run.times) or run.times.judged_s
-    remaining_s = subtract_periods(checked_s, excused_s)
-    if not remaining_s:
-        return True  # The scopes cover all of the limit's time.
+    limit = checked.limit
     if limit.definition.origin == "total":
         return False  # One figure for the whole run, such as the lost lines, cannot be split.
 
-    samples = _limit_samples_in(limit, remaining_s, run)
-    if not present_values(samples):
-        return True  # All samples that broke the limit lie in the excused periods.
-    return not limit.is_broken_by(judged_value(limit, samples))
+    samples = _limit_samples_in(limit, other_periods, run)
+    return not present_values(samples) or not limit.is_broken_by(judged_value(limit, samples))
 
 
-def _limit_samples_in(limit: Limit, periods_s: Sequence[Period], run: MeasuredRun) -> list[Sample]:
+def _limit_samples_in(limit: Limit, periods: Sequence[Period], run: MeasuredRun) -> list[Sample]:
     series = limit.definition
     source = requests_as_history(run.requests) if series.origin == "requests" else run.history
 
     samples: list[Sample] = []
-    for period_s in periods_s:
-        in_period = samples_for_limit(series, source, run.times, period_s)
+    for period in periods:
+        in_period = samples_for_limit(series, source, run.times, period)
         if series.is_counter and samples:
             # A counter goes on from its total at the end of the previous period.
             total = samples[-1].value or 0.0

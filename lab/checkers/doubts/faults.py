@@ -4,9 +4,9 @@ A platform that holds proves nothing if the fault never acted. So the lab measur
 everything that it injects, and then records it as "witnessed". A *remedy* is a countermeasure,
 which the history records like a fault. A *runbook* lists the operator's actions.
 
-Each function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
-manual. A finding rules out the answer "held", and makes the results in its scopes unknown. A *pass*
-or *quiet* result showed no failure, such as a step of the cascade (*link*) that did not happen.
+Each public function yields a `Finding` for every reason to distrust the run, and its docstring is
+printed in the manual. For example, `pass_scope=ALL_RESULTS` changes every result that showed no
+failure, such as a step of the cascade that did not happen (a *quiet link*), to unknown.
 """
 
 from collections import Counter
@@ -32,25 +32,25 @@ def no_effect(run: MeasuredRun) -> Iterator[Finding]:
     It could explain quiet results, or failures after the remedy.
     """
     # The names are counted, because an experiment can plan the same fault several times.
-    injections = run.history.faults
-    witnessed = Counter(fault.name for fault in injections if "witnessed" in fault.changes)
+    injections = run.history.faults  # These include the remedies.
+    witnessed = Counter(entry.name for entry in injections if "witnessed" in entry.changes)
     planned_faults = Counter(entry.fault for entry in run.history.experiment.faults)
     planned_remedies = Counter(entry.remedy for entry in run.history.experiment.remedies)
 
     for name in sorted(planned_faults - witnessed):
         reason = f"fault {name} had no visible effect, so the quiet links prove nothing"
-        yield Finding(reason, explains_passes=ALL_RESULTS)
+        yield Finding(reason, pass_scope=ALL_RESULTS)
 
     for name in sorted(planned_remedies - witnessed):
-        starts_s = [remedy.opened_s for remedy in injections if remedy.name == name]
+        starts_s = [entry.opened_s for entry in injections if entry.name == name]
         started_s = min(starts_s, default=run.times.end_s)
         reason = f"remedy {name} had no visible effect, so this run proves nothing about it"
-        yield Finding(reason, explains_failures=Scope(periods_s=since(started_s)))
+        yield Finding(reason, failure_scope=Scope(periods_s=since(started_s)))
 
-    for fault in injections:
-        if fault.problem:
-            reason = f"fault {fault.name} could not measure what it did: {fault.problem}"
-            yield Finding(reason, explains_passes=ALL_RESULTS)
+    for injection in injections:
+        if injection.problem:  # The measurement failed, so the effect is unknown.
+            reason = f"fault {injection.name} could not measure what it did: {injection.problem}"
+            yield Finding(reason, pass_scope=ALL_RESULTS)
 
 
 def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
@@ -59,9 +59,9 @@ def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results after its planned start.
     """
-    for shortfall in find_shortfalls(run.history, run.times):
+    for shortfall in find_shortfalls(run.history, run.times):  # It has the thresholds.
         reason = f"{shortfall.reason}, so the run was milder than its plan"
-        yield Finding(reason, explains_passes=Scope(periods_s=since(shortfall.since_s)))
+        yield Finding(reason, pass_scope=Scope(periods_s=since(shortfall.since_s)))
 
 
 def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
@@ -77,13 +77,13 @@ def node_not_lost(run: MeasuredRun) -> Iterator[Finding]:
         f"{join_names(sorted(survivors))} stayed Ready although the fault was to take it down, "
         "so the quiet links prove nothing: lengthen the fault"
     )
-    yield Finding(reason, explains_passes=ALL_RESULTS)
+    yield Finding(reason, pass_scope=ALL_RESULTS)
 
 
 def node_not_back(run: MeasuredRun) -> Iterator[Finding]:
     """A fault's node was not Ready at the end, 10 s or more after the heal."""
     if run.answer != "held":
-        return  # This doubt has no scope, and so can only rule out that answer.
+        return  # This only matters if the platform would otherwise count as healthy.
 
     losses = find_planned_losses(run.history)
     healed_at_s = {node: loss.fault.healed_s for loss in losses for node in loss.nodes}
@@ -106,10 +106,11 @@ def runbook_without_effect(run: MeasuredRun) -> Iterator[Finding]:
     """
     ineffective = [action for action in run.actions if action.is_ineffective_step]
     starts_s = [action.started_at_s for action in ineffective if action.started_at_s is not None]
-    failures = Scope(periods_s=since(min(starts_s))) if starts_s else None
+    # If the runbook never started, there is a reason but no action, and so no scope.
+    scope = Scope(periods_s=since(min(starts_s))) if starts_s else None
 
     for reason in inconclusive_reasons(run.actions):
-        yield Finding(reason, explains_failures=failures)
+        yield Finding(reason, failure_scope=scope)
 
 
 def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
@@ -118,7 +119,7 @@ def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
     It could explain quiet results, and failures after Kafka's first return.
     """
     at_start = run.history.first_event("quota", change="set")
-    at_end = run.history.first_event("quota", change="checked")
+    at_end = run.history.first_event("quota", change="checked")  # It is recorded at the end.
     if at_start is None or at_end is None:
         return
     if at_end.get("bytes_per_s") == at_start.get("bytes_per_s"):
@@ -131,4 +132,4 @@ def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
     reason = (
         "Kafka's quota was changed or removed during the run, so this run proves nothing about it"
     )
-    yield Finding(reason, explains_failures=scope, explains_passes=scope)
+    yield Finding(reason, failure_scope=scope, pass_scope=scope)

@@ -1,30 +1,30 @@
-"""Defines what a doubt finds: a reason, and the results that it could explain.
+"""Defines what a doubt finds: a reason, and the results that cannot be trusted because of it.
 
-A *doubt* is something other than the experiment that could explain a run's results. The results
-are those of its *links*, the steps of the cascade, and of its *limits*, the SLOs. A link that fired
+A *doubt* checks whether something other than the experiment could explain a run's results. These
+come from *links*, the numbered steps of the cascade, and from *limits*, the SLOs. A link that fired
 or a broken limit is a *failure*. A link that stayed quiet or a kept limit is a *pass*.
 
-A slow machine, for example, could explain the failures while it was slow, but no pass:
+For example, this finding makes the failures between 120 and 180 s unknown, but no pass:
 
-    Finding("the machine was slow", explains_failures=Scope(periods_s=[(120, 180)]))
+    Finding("the machine was slow", failure_scope=Scope(periods_s=[(120, 180)]))
 """
 
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import KW_ONLY, dataclass
 
+from lab.checkers.links.link_numbers import LINKS_BEFORE_GOSSIP, TRIGGER_LINKS
 from lab.checkers.periods import Period
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Scope:
-    """Selects links and limits. The default selects all of them, at any time.
+    """Selects the results that match all three fields. `explained.py` applies it to a run.
 
     Args:
-        periods_s: when the doubt applied.
-        except_links: the numbers of the links that are not selected. Neither are the limits on
-            the series of these links.
-        series: if given, only the links and limits that read one of these series are selected.
+        periods_s: when the problem existed. The default is the whole run.
+        except_links: these links are left out, along with the limits that read their series.
+        series: a result must read one of these series. None allows any series.
     """
 
     periods_s: Sequence[Period] = ((-math.inf, math.inf),)
@@ -40,16 +40,18 @@ class Scope:
 
 
 ALL_RESULTS = Scope()
+FROM_LINK_2_ON = Scope(except_links=TRIGGER_LINKS)  # All but Kafka's outage and its flood of logs.
+FROM_LINK_5_ON = Scope(except_links=LINKS_BEFORE_GOSSIP)  # The links that involve Consul.
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Holds one instance of a doubt. Without any scope, it explains no particular result."""
+    """Holds one problem of a run, which is reported even if it has no scope."""
 
-    reason: str  # It says what happened, and what to try.
+    reason: str  # What happened, and what to try.
     _: KW_ONLY
-    explains_failures: Scope | None = None
-    explains_passes: Scope | None = None
+    failure_scope: Scope | None = None  # The failures that it could have caused, if any.
+    pass_scope: Scope | None = None  # The passes in which it could have hidden a failure, if any.
 
 
 def since(begin_s: float) -> list[Period]:

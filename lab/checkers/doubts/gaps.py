@@ -1,11 +1,9 @@
 """Checks whether the lab measured what the verdict relies on, since missing data must not pass.
 
-Each public function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
-manual. A `Finding` without a `Scope` only rules out the verdict that the platform *held*.
-
-A *link* is one numbered step of the cascade, and the *hypothesis* consists of the links that decide
-the verdict. Links 0 to 2 show Kafka's outage and its load, and later ones a failing *platform*.
-Link 5 is Consul's gossip pool. The manual's 30 s are `UNSEEN_S_MAX`, and its 15 s `WATCHED_S_MIN`.
+Each public function yields a `Finding` for every reason to distrust the run, and its docstring is
+printed in the manual. Any finding rules out the answer "held" (the platform stayed healthy), and
+one with a `Scope` also changes the results in it to unknown. A *link* is one numbered step of the
+cascade, and `run.hypothesis` has the links that decide the answer.
 """
 
 from collections.abc import Iterator
@@ -49,8 +47,9 @@ def lost_consul_port(run: MeasuredRun) -> Iterator[Finding]:
         "so Docker's proxy for it has probably ended, as it does without enough open files; "
         "run `lab down`, then run again"
     )
+    # Link 5, the gossip pool, is the first one that is measured through Consul.
     scope = Scope(periods_s=since(closed_s), except_links=LINKS_BEFORE_GOSSIP)
-    yield Finding(reason, explains_failures=scope, explains_passes=scope)
+    yield Finding(reason, failure_scope=scope, pass_scope=scope)
 
 
 def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
@@ -58,18 +57,18 @@ def lost_kubernetes(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain failures that read the leases, at that time.
     """
-    stale_s = stale_periods(run.history)
-    periods_s = [(begin_s, end_s) for begin_s, end_s in stale_s if run.times.is_judged(end_s)]
-    if not periods_s:
+    stale = stale_periods(run.history)
+    judged_periods = [(begin_s, end_s) for begin_s, end_s in stale if run.times.is_judged(end_s)]
+    if not judged_periods:
         return
 
-    first_begin_s, _ = periods_s[0]
-    since_s = first_begin_s - run.history.origin_s
+    first_begin_s, _ = judged_periods[0]
     reason = (
-        f"the lab lost sight of Kubernetes: from {since_s:.0f} s on "
+        f"the lab lost sight of Kubernetes: from {first_begin_s - run.history.origin_s:.0f} s on "
         "it saw no node renew its lease, not even one without workload"
     )
-    yield Finding(reason, explains_failures=Scope(periods_s=periods_s, series=("lease_gap_s",)))
+    # The leases only looked overdue, so a failure that was derived from their age may not be real.
+    yield Finding(reason, failure_scope=Scope(periods_s=judged_periods, series=("lease_gap_s",)))
 
 
 def unseen_blast_radius(run: MeasuredRun) -> Iterator[Finding]:
@@ -90,17 +89,16 @@ def unmeasured_hypothesis(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held":
         return
 
+    # A link is required if the experiment lists it explicitly, and has the probes for it.
+    experiment = run.history.experiment
+    required_links = set(experiment.hypothesis_links) - experiment.unmeasured_links
     unmeasured = [result for result in run.hypothesis if result.status == "unmeasured"]
-    if len(unmeasured) < len(run.hypothesis):
-        # Some links were measured, so those that the experiment does not insist on are forgiven.
-        # It names none if all links decide, and cannot probe Consul's links without Consul.
-        experiment = run.history.experiment
-        required = set(experiment.hypothesis_links) - experiment.unmeasured_links
-        unmeasured = [result for result in unmeasured if result.link in required]
+    is_nothing_measured = len(unmeasured) == len(run.hypothesis)
 
     for result in unmeasured:
-        link = f"link {result.link} ({result.title})"
-        yield Finding(f"{link} is part of the hypothesis, but was not measured")
+        if is_nothing_measured or result.link in required_links:
+            link = f"link {result.link} ({result.title})"
+            yield Finding(f"{link} is part of the hypothesis, but was not measured")
 
 
 def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
@@ -108,50 +106,52 @@ def unseen_platform(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held" or not _claims_whole_platform_held(run):
         return
 
-    # The platform's links have checked their own series. A gap in those of the load could hide an
-    # easier test, such as a second outage of Kafka that held back a part of the logs.
-    load_links = [link for link in LINKS.values() if link.number < FIRST_PLATFORM_LINK]
-    load_series = [series for link in load_links for series in link.sources]
+    # The platform's links check their own series for gaps. A gap in those of the earlier links
+    # could hide an easier test, such as a second outage of Kafka that held back some of the logs.
+    earlier_links = [link for link in LINKS.values() if link.number < FIRST_PLATFORM_LINK]
+    earlier_series = [series for link in earlier_links for series in link.sources]
 
-    for series in (*load_series, *SUPPORTING_SERIES):
-        if gap := _describe_gap_without_fault(run, series):
+    for series in (*earlier_series, *SUPPORTING_SERIES):
+        if gap := _describe_gap_outside_faults(run, series):
             yield Finding(f"{gap}, so it is unknown whether the whole platform held")
-
-
-def _claims_whole_platform_held(run: MeasuredRun) -> bool:
-    platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
-    measured = [result for result in platform if result.status != "unmeasured"]
-    return all(result.status == "quiet" and result in run.hypothesis for result in measured)
-
-
-def _describe_gap_without_fault(run: MeasuredRun, series: str) -> str | None:
-    if not is_required(run.history, series):
-        return None
-
-    # A failed request usually counts as an observation. Without a fault, it is a gap.
-    answered = [sample for sample in run.history.samples(series) if sample.value is not None]
-    for period_s in subtract_periods(run.times.judged_s, _fault_periods_s(run)):
-        if length_s(period_s) <= UNSEEN_S_MAX:
-            continue
-        if gap := describe_gaps(run.history, run.times, series, period_s, samples=answered):
-            return gap
-    return None
-
-
-def _fault_periods_s(run: MeasuredRun) -> list[Period]:
-    """Return when faults were active. An update of the pods is normal operation, and no fault."""
-    faults = [fault for fault in run.history.faults if Effect.PODS_UPDATED not in fault.effects]
-    judged = [fault for fault in faults if run.times.is_judged(fault.injected_s)]
-    return [(fault.injected_s, fault.healed_s) for fault in judged]
 
 
 def unseen_backlog(run: MeasuredRun) -> Iterator[Finding]:
     """A large backlog that must not keep growing was watched for under 15 s."""
     experiment = run.history.experiment
     must_not_grow = experiment.workload.logging and not experiment.expected.backlog_may_grow
+    # `LogBacklog.final_growth_bytes_per_s` gives None for a large backlog with too few samples.
     is_growth_unknown = log_flood.growth_bytes_per_s(run.links) is None
     if must_not_grow and is_growth_unknown:
         yield Finding(
             "it is unknown whether the backlog keeps growing: "
             "it has too few samples after the last fault; raise recovery_s"
         )
+
+
+def _claims_whole_platform_held(run: MeasuredRun) -> bool:
+    """Return whether "held" covers every measured link of the platform, and not just a few."""
+    platform = [result for result in run.links if result.link >= FIRST_PLATFORM_LINK]
+    measured = [result for result in platform if result.status != "unmeasured"]
+    return all(result.status == "quiet" and result in run.hypothesis for result in measured)
+
+
+def _describe_gap_outside_faults(run: MeasuredRun, series: str) -> str | None:
+    if not is_required(run.history, series):
+        return None
+
+    # No fault accounts for a failed request in these periods, so it counts as a missing sample.
+    answered = [sample for sample in run.history.samples(series) if sample.value is not None]
+    for period in subtract_periods(run.times.judged_s, _fault_periods(run)):
+        if length_s(period) <= UNSEEN_S_MAX:
+            continue
+        if gap := describe_gaps(run.history, run.times, series, period, samples=answered):
+            return gap
+    return None
+
+
+def _fault_periods(run: MeasuredRun) -> list[Period]:
+    """Return when faults were active. An update of the pods is normal operation, and no fault."""
+    faults = [fault for fault in run.history.faults if Effect.PODS_UPDATED not in fault.effects]
+    judged = [fault for fault in faults if run.times.is_judged(fault.injected_s)]
+    return [(fault.injected_s, fault.healed_s) for fault in judged]

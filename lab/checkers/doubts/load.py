@@ -16,17 +16,17 @@ from lab.checkers.requests import requests_of_users
 from lab.core.requests import LoadRequest
 from lab.history.history import History
 
-RATE_SHARE_MIN = 0.95
+MOMENTARY_RATE_SHARE_MIN = 0.95
 """The load falls behind below this share of its rate. Runs without time-outs sent over 99 %."""
 BEHIND_S_MAX = 5.0
 """The load may fall behind by this much. Chosen: Locust needs up to 3 s to change its profile."""
-SENT_SHARE_MIN = 0.9
+WHOLE_RUN_SHARE_MIN = 0.9
 """With a smaller share of the whole run's requests, the platform had an easier test. Chosen: twice
 the 5 % by which the nodes' CPU limits may miss their aim."""
 SIMULATED_REQUESTS_PER_S_MAX = 60
 """The simulator records only a sample of a higher rate."""
 PAUSE_MARGIN_INTERVALS = 1.5
-"""A short period is trimmed by this many request intervals at both ends, so that a pause at the
+"""A shortfall is trimmed by this many request intervals at both ends, so that a pause at the
 edge of a phase does not touch the adjacent phase."""
 REQUEST_SERIES = ("request_latency_ms", "requests_failed_ratio")
 
@@ -41,14 +41,14 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
     if not run.requests or load_start is None:
         return
 
-    # The steady phase matters only if one of the experiment's SLOs applies to it.
+    # Start after the steady phase, or after its warm-up if an SLO (*limit*) applies to it.
     has_steady_limit = any(limit.during == "steady" for limit in run.history.experiment.limits)
     begin_s = run.times.settled_s if has_steady_limit else run.times.steady_end_s
     end_s = run.times.end_s
 
     rate_per_s = _asked_rate_per_s(run.history)
     sent = requests_of_users(run.requests, (begin_s, end_s))
-    periods_s = _short_periods_s(sent, (begin_s, end_s), rate_per_s)
+    periods_s = _shortfall_periods(sent, (begin_s, end_s), rate_per_s)
     if not periods_s:
         return
 
@@ -60,9 +60,9 @@ def short_load(run: MeasuredRun) -> Iterator[Finding]:
         f"the users sent {len(sent):,} of {asked:,} requests; "
         "read locust.log in the run's folder, or lower workload.requests_per_s"
     )
-    had_easier_test = len(sent) < SENT_SHARE_MIN * asked
+    had_easier_test = len(sent) < WHOLE_RUN_SHARE_MIN * asked
     affected_series = None if had_easier_test else REQUEST_SERIES  # None selects all series.
-    yield Finding(reason, explains_passes=Scope(periods_s=periods_s, series=affected_series))
+    yield Finding(reason, pass_scope=Scope(periods_s=periods_s, series=affected_series))
 
 
 def _asked_rate_per_s(history: History) -> float:
@@ -76,7 +76,7 @@ def _asked_rate_per_s(history: History) -> float:
     return float(min(scaled_rate_per_s, SIMULATED_REQUESTS_PER_S_MAX))
 
 
-def _short_periods_s(
+def _shortfall_periods(
     sent: Sequence[LoadRequest], period_s: Period, rate_per_s: float
 ) -> list[Period]:
     """Return the periods in which the requests fell too far behind the lowest allowed rate.
@@ -90,14 +90,16 @@ def _short_periods_s(
     behind_s = 0.0
 
     periods_s = []
-    for last_s, next_s in pairwise([begin_s, *sorted(request.at_s for request in sent), end_s]):
-        # The load that is due grows as time passes, and a request delivers one interval of it.
-        due_s = RATE_SHARE_MIN * (next_s - last_s)
+    sent_at_s = sorted(request.at_s for request in sent)
+    for previous_s, next_s in pairwise([begin_s, *sent_at_s, end_s]):
+        # The lag grows as time passes, and each request makes up for one interval of it.
+        due_s = MOMENTARY_RATE_SHARE_MIN * (next_s - previous_s)
         behind_s += due_s - interval_s
 
         is_too_far_behind = behind_s > BEHIND_S_MAX
         if is_too_far_behind:
-            margin_s = min(PAUSE_MARGIN_INTERVALS * interval_s, (next_s - since_s) / 2)
+            half_length_s = (next_s - since_s) / 2  # More trimming would reverse the period.
+            margin_s = min(PAUSE_MARGIN_INTERVALS * interval_s, half_length_s)
             periods_s.append((since_s + margin_s, next_s - margin_s))
         if is_too_far_behind or behind_s <= 0:
             since_s = next_s

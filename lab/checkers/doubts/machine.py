@@ -1,19 +1,18 @@
 """Checks whether the nodes and the probes got the CPU that the experiment asks for.
 
-All nodes share one machine, so other work can starve them just as a flood of logs does. A node is
-then *lost*: it becomes NotReady after a grace period without a heartbeat. A *cap* is a CPU limit.
+All nodes share one machine, so unrelated work can starve them just as the experiment does. A node
+is then *lost*: it becomes NotReady after a grace period without a heartbeat.
 
-Each public function is a *doubt*: a reason not to trust the results that its `Scope` selects. Its
-docstring is its entry in the manual. A *link* is one step of the cascade, and is *quiet* if it
-showed no failure: Kafka's outage (0), its flood (1), starved (2) and lost nodes (3), evictions (4),
-gossip (5), and the services that need Consul (6 to 9).
+Each public function yields a `Finding` for every reason to distrust the run, and its docstring is
+printed in the manual. The results in the finding's scopes become unknown. A *link* is one numbered
+step of the cascade (see `link_numbers.py`), and is *quiet* if it showed no failure.
 """
 
 from collections.abc import Iterator
 from operator import itemgetter
 
-from lab.checkers.doubts.explained import with_effects_of_lost_nodes
-from lab.checkers.doubts.finding import Finding, Scope
+from lab.checkers.doubts.explained import extend_over_collapse
+from lab.checkers.doubts.finding import FROM_LINK_2_ON, FROM_LINK_5_ON, Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.lab_cost import measure_lab_cost
@@ -22,9 +21,7 @@ from lab.checkers.links.link_numbers import (
     FLOOD_LINK,
     GOSSIP_LINK,
     KAFKA_LINK,
-    LINKS_BEFORE_GOSSIP,
     NODE_LOSS_LINK,
-    TRIGGER_LINKS,
 )
 from lab.checkers.links.nodes_not_ready import (
     first_loss_times_s,
@@ -37,12 +34,11 @@ from lab.checkers.periods import merge_periods
 from lab.core.nodes import CAP_MULTIPLE_LOWEST, pods_weight_ratio
 
 LATE_SAMPLES_SHARE_MAX = 0.1
-"""The caps leave enough CPU for the probes, so more late samples mean that the lab was starved."""
+"""The nodes' CPU limits leave room for the probes, so more late samples mean a starved lab."""
 LATE_GAP_S = 5.0
 """Late samples this close form one period. Chosen: most probes sample several times in it."""
 PODS_WEIGHT_SHARE_MIN = 0.5
-"""The pods need this share of their intended CPU weight. If they only have the low weight that the
-kubelet gives them on 2 cores, they cannot starve the node, and the cascade does not start."""
+"""The pods need this share of their intended CPU weight, which is their claim on a busy core."""
 
 LINKS_WITH_KEPT_STATE = (KAFKA_LINK, FLOOD_LINK, NODE_LOSS_LINK, EVICTION_LINK, GOSSIP_LINK)
 """Kafka, Kubernetes and Consul keep the states behind these links, so a late probe still reads the
@@ -62,7 +58,7 @@ def late_samples(run: MeasuredRun) -> Iterator[Finding]:
     periods_s = merge_periods([(sample.at_s, sample.at_s) for sample in late], gap_s=LATE_GAP_S)
     scope = Scope(periods_s=periods_s, except_links=LINKS_WITH_KEPT_STATE)
     reason = f"the probes did not get enough CPU: {cost.describe_late_samples()}; run again"
-    yield Finding(reason, explains_failures=scope, explains_passes=scope)
+    yield Finding(reason, failure_scope=scope, pass_scope=scope)
 
 
 def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
@@ -70,31 +66,32 @@ def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results, and failures from link 5 on.
     """
-    # A weight is a cgroup's share of a busy core. If that of the pods is too low, a flood starves
-    # their Consul agents, and spares the kubelet. Links 0 and 1 do not depend on the CPU at all.
-    failures = Scope(except_links=LINKS_BEFORE_GOSSIP)
-    passes = Scope(except_links=TRIGGER_LINKS)
-    for problem in _weight_problems(run):
-        reason = f"{problem}: run `lab down`, then run again"
-        yield Finding(reason, explains_failures=failures, explains_passes=passes)
+    for problem in (_describe_low_weight(run), _describe_changed_weights(run)):
+        if problem:
+            yield Finding(
+                f"{problem}: run `lab down`, then run again",
+                failure_scope=FROM_LINK_5_ON,  # Pods with a low weight starve their Consul agents.
+                pass_scope=FROM_LINK_2_ON,  # They cannot starve the kubelet, so no node is lost.
+            )
 
 
-def _weight_problems(run: MeasuredRun) -> Iterator[str]:
+def _describe_low_weight(run: MeasuredRun) -> str | None:
     wanted_ratio = run.history.experiment.shape.pods_weight
     weights = run.history.sizing.cpu_weights
     ratio = pods_weight_ratio(weights) if weights else None
     if ratio is not None and ratio < PODS_WEIGHT_SHARE_MIN * wanted_ratio:
-        yield (
+        return (
             f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet "
             f"instead of {wanted_ratio:g} times"
         )
+    return None
 
-    # If the last change of a cgroup is "restored", its weight is right again.
+
+def _describe_changed_weights(run: MeasuredRun) -> str | None:
     events = run.history.events_of("cpu_weight")
     last_changes = {(event["node"], event["group"]): event["change"] for event in events}
-    nodes = {node for (node, _), change in last_changes.items() if change != "restored"}
-    if nodes:
-        yield f"a CPU weight changed on {join_names(sorted(nodes))}"
+    unrestored = {node for (node, _), change in last_changes.items() if change != "restored"}
+    return f"a CPU weight changed on {join_names(sorted(unrestored))}" if unrestored else None
 
 
 def saturation(run: MeasuredRun) -> Iterator[Finding]:
@@ -105,18 +102,17 @@ def saturation(run: MeasuredRun) -> Iterator[Finding]:
     if run.history.sizing.caps is None:
         return
 
-    real_failures = []
-    if starved_loss := _find_starved_first_loss(run):
+    starved_loss = _find_starved_first_loss(run)
+    if starved_loss:
         yield starved_loss
-    else:
-        # If a node was lost, it had its CPU, so stalls explain neither that nor the evictions.
-        real_failures = [NODE_LOSS_LINK, EVICTION_LINK]
 
+    # Unless the first lost node was starved, no stall can explain lost nodes or their evictions.
+    trusted_links = () if starved_loss else (NODE_LOSS_LINK, EVICTION_LINK)
     clock = IncidentClock.from_history(run.history)
-    for stall in find_stalls(run.history):
+    for stall in find_stalls(run.history):  # In a stall, most nodes are short of CPU at once.
         begin_s, _ = stall.period_s
         evidence = f"at {clock.describe(begin_s)}, {stall.description}"
-        scope = Scope(periods_s=[stall.period_s], except_links=real_failures)
+        scope = Scope(periods_s=[stall.period_s], except_links=trusted_links)
         yield _saturation_finding(run, evidence, scope)
 
 
@@ -132,9 +128,9 @@ def _find_starved_first_loss(run: MeasuredRun) -> Finding | None:
     if shortage is None:
         return None
 
-    # The cause lasts while the shortage does, but at most until the node is back.
-    cause = extend_shortage(run.history, shortage, grace_s, _returned_at_s(run, node, lost_s))
-    scope = Scope(periods_s=[with_effects_of_lost_nodes(cause, run)])
+    returned_s = _returned_at_s(run, node, lost_s)
+    starved_period = extend_shortage(run.history, shortage, window_s=grace_s, until_s=returned_s)
+    scope = Scope(periods_s=[extend_over_collapse(starved_period, run)])
     evidence = f"in the {grace_s:g} s before {node} was lost, {shortage.description}"
     return _saturation_finding(run, evidence, scope)
 
@@ -153,7 +149,7 @@ def _saturation_finding(run: MeasuredRun, evidence: str, scope: Scope) -> Findin
         advice = "use fewer pods"
 
     reason = f"the machine itself was saturated: {evidence}; run again, or {advice}"
-    return Finding(reason, explains_failures=scope)
+    return Finding(reason, failure_scope=scope)
 
 
 def steal_time(run: MeasuredRun) -> Iterator[Finding]:
@@ -173,5 +169,5 @@ def steal_time(run: MeasuredRun) -> Iterator[Finding]:
         f"steal time was high and {join_names(still_lost)} never returned, "
         "so the quiet links prove nothing: run again"
     )
-    # The gossip link and all later ones fire only when the lost nodes return.
-    yield Finding(reason, explains_passes=Scope(except_links=LINKS_BEFORE_GOSSIP))
+    # Consul's gossip pool and the services behind it fail only when the lost nodes return.
+    yield Finding(reason, pass_scope=FROM_LINK_5_ON)

@@ -4,8 +4,8 @@ A *doubt* looks for something other than the experiment that could explain a res
 only adds a remark. A *link* is one step of the failure, which *fires* if it happened, and is
 *quiet* otherwise.
 
-`judge.py` gives the doubts a run with the results as measured. The warnings get a copy, in which
-`doubts` is filled in, and the doubted `links` and `limits`, and perhaps the `answer`, are unknown.
+The doubts see the results as measured. The warnings are checked afterwards, and see a copy in which
+every doubted result has been changed to unknown.
 """
 
 from collections.abc import Collection, Sequence
@@ -28,11 +28,12 @@ class MeasuredRun:
     """Holds a history, and what has been measured in it.
 
     Args:
-        times: the main moments. Without a steady phase, they all lie at the end of the history.
+        times: when the phases began and ended. Only meaningful if `has_steady_phase` is true.
         requests: the load generator's requests, or None if they are missing or unreadable.
         hypothesis: those of the `links` that decide the answer.
-        answer: what the deciding results add up to.
+        limits: the results of the experiment's SLOs.
         doubts: the names of the doubts that were raised. It is empty before they are checked.
+        has_steady_phase: whether the phase before the first fault, which shows the norm, ended.
     """
 
     history: History
@@ -48,6 +49,7 @@ class MeasuredRun:
 
     @property
     def missed_links(self) -> list[int]:
+        """Return the numbers of the links that were expected to fire, but stayed quiet."""
         expected = self.history.experiment.expected.links
         quiet = [result.link for result in self.links if result.status == "quiet"]
         return [link for link in quiet if link in expected]

@@ -1,20 +1,20 @@
-"""Checks whether the machine kept the speed for which the nodes' caps were set.
+"""Checks whether the machine kept the speed for which the nodes' CPU limits were set.
 
-A node's *cap* is the most CPU that it may use, and is `shape.cap_multiple` times its use at rest.
-Under a fixed cap, a faster machine can prevent a collapse, and a slower one can cause it. A run is
-*compared* if it is judged against another run, such as a run with a fix against one without.
+Under a fixed limit, a faster machine can prevent a collapse, and a slower one can cause it. The
+platform either stays healthy ("held") or collapses ("deviated"). A run is *compared* if it is
+judged against another run, such as a run with a fix against one without.
 
-Each public function is a *doubt*: a reason not to trust a result. Its docstring is its entry in the
-manual. A *link* is one numbered step of the cascade, and is *quiet* if it showed no failure.
+Each public function yields a `Finding` for every reason to distrust the run, and its docstring is
+printed in the manual. A *link* is one step of the cascade, and is *quiet* if it showed no failure.
 """
 
 from collections.abc import Iterator
 
-from lab.checkers.doubts.explained import ONSET_S, with_effects_of_lost_nodes
-from lab.checkers.doubts.finding import Finding, Scope
+from lab.checkers.doubts.explained import ONSET_S, extend_over_collapse
+from lab.checkers.doubts.finding import FROM_LINK_2_ON, Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import nodes_not_ready
-from lab.checkers.links.link_numbers import NODE_LOSS_LINK, TRIGGER_LINKS
+from lab.checkers.links.link_numbers import NODE_LOSS_LINK
 from lab.checkers.periods import Period
 from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
@@ -34,10 +34,7 @@ def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results from link 2 on.
     """
-    # In a comparison, a faster machine would take the credit for a fix that is meant to hold.
-    is_about_holding = "held" in (run.answer, run.history.experiment.expected.verdict)
-    speed_matters = bool(run.missed_links) or (is_about_holding and is_compared(run.history))
-    if not speed_matters:
+    if not _could_speed_up_mislead(run):
         return
 
     change = measure_speed_up(run.history, run.times)
@@ -48,7 +45,17 @@ def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
         f"{change.description}, so the quiet links prove nothing: run again; if the CPU's clock "
         "rises with the load, select the performance governor or power mode first"
     )
-    yield Finding(reason, explains_passes=Scope(except_links=TRIGGER_LINKS))
+    yield Finding(reason, pass_scope=FROM_LINK_2_ON)
+
+
+def _could_speed_up_mislead(run: MeasuredRun) -> bool:
+    if run.missed_links:
+        return True  # A failure that the experiment expects did not happen.
+
+    # In a comparison, a fix could get the credit for what the faster machine did.
+    has_held = run.answer == "held"
+    should_hold = run.history.experiment.expected.verdict == "held"
+    return (has_held or should_hold) and is_compared(run.history)
 
 
 def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
@@ -57,44 +64,40 @@ def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain failures at that time.
     """
-    for slow_s, change in find_slow_periods(run.history, run.times, _tolerated_factor(run)).items():
-        # The first step covers the loss of nodes, and the second the failures that follow from it.
-        cause_s = _until_lost_nodes_returned(slow_s, run)
-        scope = Scope(periods_s=[with_effects_of_lost_nodes(cause_s, run)])
-        reason = f"{change.description}, which could explain the failure: run again"
-        yield Finding(reason, explains_failures=scope)
+    for slowdown in find_slow_periods(run.history, run.times, factor_min=_tolerated_factor(run)):
+        starved_period = _extend_until_nodes_returned(slowdown.period, run)
+        collapse_period = extend_over_collapse(starved_period, run)
+        reason = f"{slowdown.description}, which could explain the failure: run again"
+        yield Finding(reason, failure_scope=Scope(periods_s=[collapse_period]))
 
 
 def _tolerated_factor(run: MeasuredRun) -> float:
-    """Return how many times as slow the machine may be without explaining a failure."""
+    """Return how many times as slow the machine may be before a failure is distrusted."""
     experiment = run.history.experiment
     if experiment.expected.verdict == "deviated" and not is_compared(run.history):
-        # A flood can itself slow down cores that share a cache. So an expected collapse counts,
-        # unless the machine was so slow that the normal load filled the nodes.
+        # The experiment's own load can slow down cores that share a cache, so allow more. If a
+        # node's limit is twice its use at rest, normal load fills it only at half the speed.
         return max(SPEED_FACTOR_MAX, experiment.shape.cap_multiple)
     return SPEED_FACTOR_MAX
 
 
-def _until_lost_nodes_returned(slow_s: Period, run: MeasuredRun) -> Period:
-    """Extend a slow period until the lost nodes returned, if all of them were lost in it.
-
-    A slower machine also lengthens the flood that starves the nodes.
-    """
+def _extend_until_nodes_returned(slow_period: Period, run: MeasuredRun) -> Period:
+    """Add the time for which nodes were away, if the slowdown could have caused every loss."""
     returned_s = find_result(run.links, NODE_LOSS_LINK).recovered_at_s
     losses_s = nodes_not_ready.first_loss_times_s(run.history, run.times).values()
     if returned_s is None or not losses_s:
-        return slow_s
+        return slow_period
 
-    begin_s, end_s = slow_s
-    if min(losses_s) < begin_s or max(losses_s) > end_s + ONSET_S:
-        return slow_s
-    return begin_s, max(end_s, returned_s)
+    # A starved node is marked NotReady with a delay, which `ONSET_S` allows for.
+    begin_s, end_s = slow_period
+    has_unrelated_loss = min(losses_s) < begin_s or max(losses_s) > end_s + ONSET_S
+    return slow_period if has_unrelated_loss else (begin_s, max(end_s, returned_s))
 
 
 def unseen_speed(run: MeasuredRun) -> Iterator[Finding]:
     """The platform held, but the machine's speed has a gap."""
     # Samples can only be missing if the run lists the probe, or has a speed to compare with.
-    needs_samples = "speed" in run.history.probes or reference_settings(run.history)
+    needs_samples = "speed" in run.history.probes or bool(reference_settings(run.history))
     if run.answer != "held" or not needs_samples:
         return
 

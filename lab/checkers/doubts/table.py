@@ -24,8 +24,8 @@ class Doubt:
 
     Args:
         find: the function that checks a run, and gives the doubt its name and its description.
-        is_conditional: the doubt is raised only if it explains a result that the verdict or the
-            expectation rests on. An unconditional doubt always rules out the verdict "held".
+        is_conditional: a finding is reported only if the verdict depends on a result that it could
+            explain. For example, a slow machine is ignored if nothing failed at that time.
         needs_steady_phase: the doubt is not checked in a run whose steady phase never ended.
         is_about_machine: the lab's stored measurement of the machine may be wrong too, so the next
             run measures again.

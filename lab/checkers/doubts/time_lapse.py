@@ -21,7 +21,7 @@ from lab.history.planned_losses import find_planned_losses
 
 WRITTEN_SHARE_MIN = 0.98
 """This share of the backlog must be written. The users' own requests at both ends of the pause
-account for the rest."""
+account for the remainder."""
 REST_WINDOW_S = 10.0
 """The nodes must rest this long before Kafka returns, one interval of the pods' health probes."""
 BUSY_CAP_SHARE = 0.8
@@ -36,29 +36,34 @@ def harmful_time_lapse(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results if lines are missing, failures if the nodes were not at rest.
     """
-    pause = measure_backlog(run.history)  # It measures logs in seconds of normal logging.
+    # The "backlog" events mark Kafka's pause, the return of the caps ("rest"), and Kafka's return.
+    backlog = measure_backlog(run.history)
     pause_begin = run.history.first_event("backlog")
     pause_end = run.history.first_event("backlog", state="end")
-    if pause is None or pause_begin is None or pause_end is None:
+    if backlog is None or pause_begin is None or pause_end is None:
         return
 
-    lacks_logs = pause.written_s < WRITTEN_SHARE_MIN * pause.asked_s
-    unrest = list(_describe_unrest(run, returned_s=pause_end.at_s))
-    written = f"{pause.written_s:.0f} s instead of {pause.asked_s:g} s"
-    problems = [f"the pods wrote the logs of only {written}", *unrest] if lacks_logs else unrest
+    problems = []
+    failure_scope = pass_scope = None
+    if backlog.written_s < WRITTEN_SHARE_MIN * backlog.asked_s:
+        written = f"{backlog.written_s:.0f} s instead of {backlog.asked_s:g} s"
+        problems.append(f"the pods wrote the logs of only {written}")
+        pass_scope = Scope(except_links=(KAFKA_LINK,))  # All but the outage itself was milder.
+    if node_problems := list(_describe_node_problems(run, returned_s=pause_end.at_s)):
+        problems += node_problems
+        failure_scope = Scope(periods_s=since(pause_begin.at_s))
+
     if problems:
-        yield Finding(
+        reason = (
             f"the backlog was not written without harm: {'; '.join(problems)}; "
-            "lengthen the pause with outage_s, and also set workload.backlog_s",
-            explains_failures=Scope(periods_s=since(pause_begin.at_s)) if unrest else None,
-            # Fewer logs make every step milder, except for Kafka's outage itself.
-            explains_passes=Scope(except_links=(KAFKA_LINK,)) if lacks_logs else None,
+            "lengthen the pause with outage_s, and also set workload.backlog_s"
         )
+        yield Finding(reason, failure_scope=failure_scope, pass_scope=pass_scope)
 
 
-def _describe_unrest(run: MeasuredRun, returned_s: float) -> Iterator[str]:
-    rest = run.history.first_event("backlog", state="rest")
-    if rest is None or returned_s - rest.at_s < REST_WINDOW_S:
+def _describe_node_problems(run: MeasuredRun, returned_s: float) -> Iterator[str]:
+    caps_restored = run.history.first_event("backlog", state="rest")
+    if caps_restored is None or returned_s - caps_restored.at_s < REST_WINDOW_S:
         needed = f"{REST_WINDOW_S:g} s"
         yield f"the nodes had their caps back for less than {needed} before Kafka returned"
 
