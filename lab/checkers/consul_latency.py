@@ -26,7 +26,7 @@ from lab.history.history import History, Sample
 WINDOW_READS_MIN = 10
 """A window needs this many reads for a p99."""
 SLOW_READS_MIN = 3
-"""A high p99 needs this many slow reads, as on a busy host single reads take ten times as long."""
+"""A high p99 needs this many slow reads, because a busy host delays single ones tenfold."""
 
 
 def p99_ms_between(reads: Series, begin_s: float, end_s: float) -> float | None:
@@ -40,12 +40,13 @@ def capped_p99(numbers: Sequence[float]) -> float:
 
     For example, the result for [1, 2, 3, 900, 900] is 3.
     """
-    slowest = sorted(numbers)[-SLOW_READS_MIN:]
-    return min(percentile(numbers, 0.99), *slowest)
+    p99 = percentile(numbers, 0.99)
+    third_largest = min(sorted(numbers)[-SLOW_READS_MIN:])
+    return min(p99, third_largest)
 
 
 def sliding_p99(reads: Series) -> list[Sample]:
-    """Return at each read the `capped_p99` of the window before it, if that has enough reads."""
+    """Return at each read the `capped_p99` of its window, if enough reads there have a value."""
     p99s = []
     for window in sliding_windows(reads, READ_WINDOW_S):
         values_ms = present_values(window)
@@ -72,7 +73,7 @@ def worst_p99_chart(history: History, times: RunTimes | None) -> list[Sample]:
     """Return at each read the higher `p99_chart` of the agents and the servers."""
     since_s = 0.0  # Until the steady phase has ended, there are no `times`, and all reads count.
     if times:
-        # Leave out the warm-up, but keep one full window before the steady phase ends.
+        # Start when the load has settled, but at least one window before the steady phase ends.
         since_s = min(times.settled_s, times.steady_end_s - READ_WINDOW_S)
 
     at_agents = p99_chart(samples_between(agent_reads(history), since_s, math.inf))

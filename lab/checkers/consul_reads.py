@@ -3,8 +3,8 @@
 One probe reads from Consul's servers, and another reads through the Consul agent of a random pod.
 A sample is one read, with its duration in ms. It is *bad* if it is slow or gets no answer.
 
-A read can also be bad for a reason on the way: the pod is gone or starting, or the port that leads
-from this machine to the servers was closed. Such reads must not count as a slow Consul.
+A read can also be bad for a reason on the way: the pod is gone or *changing* (pending or
+terminating), or the local port to the servers was closed. That is not a slow Consul.
 """
 
 import math
@@ -38,7 +38,7 @@ def reads_at_servers(history: History) -> list[Sample]:
 
 def port_closed_at_s(history: History) -> float | None:
     """Return since when the servers' port on this machine has refused all reads, if it has."""
-    # While Docker's proxy runs, it accepts a connection even without a server behind it.
+    # Docker's proxy accepts connections even without a server, so a refusal is not Consul's.
     latest_first = reversed(attempted_samples(history, "consul_read_ms"))
     refused = list(takewhile(lambda read: read.reason_code == ReasonCode.REFUSED, latest_first))
     return refused[-1].at_s if len(refused) >= REFUSED_READS_MIN else None
@@ -50,7 +50,7 @@ def agent_reads(history: History) -> list[Sample]:
     A read that found no agent is always left out. Another bad read stays if the servers had trouble
     too. Otherwise it is left out if it may have gone to a stopped node or to a changing pod.
     """
-    slow_ms = slow_read_ms_min(history)
+    slow_ms = slow_threshold_ms(history)
     bad_at_servers = [read for read in reads_at_servers(history) if _is_bad(read, slow_ms)]
     changing_shares = _changing_pod_shares(history)
     stops = find_node_stops(history)
@@ -63,21 +63,21 @@ def agent_reads(history: History) -> list[Sample]:
         is_bad_only_at_agent = _is_bad(read, slow_ms) and not _has_sample_near(bad_at_servers, read)
         is_explained = is_bad_only_at_agent and (
             _may_have_gone_to_stopped_node(read, stops)
-            or _are_explained_by_pods(window, changing_shares, slow_ms)
+            or _pods_explain_bad_reads(window, changing_shares, slow_ms)
         )
         if not is_explained:
             kept.append(read)
     return kept
 
 
-def _are_explained_by_pods(window: Series, changing_shares: Series, slow_ms: float) -> bool:
+def _pods_explain_bad_reads(window: Series, changing_shares: Series, slow_ms: float) -> bool:
     """Reads go to random pods, so if a tenth of them changes, a tenth of the reads may be bad."""
     end_s = window[-1].at_s
     share = peak_value(_within(changing_shares, end_s - READ_WINDOW_S, end_s)) or 0.0
     return sum(_is_bad(read, slow_ms) for read in window) <= math.ceil(share * len(window))
 
 
-def slow_read_ms_min(history: History) -> float:
+def slow_threshold_ms(history: History) -> float:
     """Return `SLOW_READ_MS_MIN`, scaled to the CFS period of the nodes' CPU limits in this run."""
     return SLOW_READ_MS_MIN * history.experiment.shape.cap_period_s / DEFAULT_CAP_PERIOD_S
 
@@ -97,7 +97,7 @@ def _has_sample_near(series: Series, read: Sample) -> bool:
 
 
 def _may_have_gone_to_stopped_node(read: Sample, stops: Sequence[PlannedLoss]) -> bool:
-    """Return whether a read failed while its Service still routed to a stopped node's pods."""
+    """Return whether a read failed while a node was stopped, whose pods may still get reads."""
     if read.value is not None:
         return False
     sent_s = read.started_s or read.at_s  # Only a read that took long has its own start.

@@ -6,7 +6,7 @@ After an outage, the shippers catch up in a *flood*.
 """
 
 from dataclasses import dataclass
-from itertools import pairwise, zip_longest
+from itertools import pairwise
 from typing import Self
 
 from lab.checkers.run_times import RunTimes
@@ -32,17 +32,17 @@ LINE_BYTES = 200
 
 THRESHOLD_FACTOR = 10
 """The threshold is this multiple of the steady backlog. Normal batches easily double it."""
-CEILING_LOGS_S = 30
-"""It is at most the logs of this many seconds above the steady backlog. Filebeat flushes every
-10 s, so ten times its backlog would be 100 s of logs."""
-FLOOR_LOGS_S = 10
-"""It is at least the logs of this many seconds, as a stalled host causes 2 to 5 s."""
+THRESHOLD_DELAY_S_MAX = 30
+"""The threshold exceeds the steady backlog by at most what is logged in this time. Filebeat flushes
+every 10 s, so ten times its backlog would be a delay of 100 s."""
+THRESHOLD_DELAY_S_MIN = 10
+"""The threshold is at least what is logged in this time. A stalled host delays logs by 2 to 5 s."""
 BACKLOG_BYTES_MIN = 20_000
 """With almost idle shippers, the threshold is still about 100 lines."""
 BACKLOG_SUSTAINED_S = 3
 """A backlog counts if it lasts for more than one sample."""
 LOOK_BACK_S = BACKLOG_SUSTAINED_S
-"""A sample of at most this age still gives the size of the backlog."""
+"""The latest sample is at most this old, because samples are closer together than that."""
 
 WATCHED_S_MIN = 15.0
 """A trend needs this many seconds. A shorter period can lie between two flushes of a shipper."""
@@ -85,24 +85,23 @@ class LogBacklog:
         if not self.samples:
             return since_s  # A run that measures no backlog has none to wait for.
 
-        sizes = timed_values(samples_between(self.samples, since_s, self.times.end_s))
-        if before := timed_values(samples_between(self.samples, since_s - LOOK_BACK_S, since_s)):
-            _, last_size = before[-1]
-            sizes.insert(0, (since_s, last_size))
+        earlier = present_values(samples_between(self.samples, since_s - LOOK_BACK_S, since_s))
+        later = timed_values(samples_between(self.samples, since_s, self.times.end_s))
+        sizes = [(since_s, earlier[-1]), *later] if earlier else later
 
-        next_sizes = [size for _, size in sizes[1:]]
-        for (at_s, size), next_size in zip_longest(sizes, next_sizes):
-            has_stopped_falling = next_size is not None and next_size >= size
-            if size <= self.normal_bytes or (size < self.threshold_bytes and has_stopped_falling):
+        for (at_s, size), (_, next_size) in pairwise(sizes):
+            if size <= self.normal_bytes or (size < self.threshold_bytes and next_size >= size):
                 return at_s
-        return None
+
+        # The last sample has no successor to show that the backlog stopped falling.
+        return next((at_s for at_s, size in sizes[-1:] if size <= self.normal_bytes), None)
 
     def time_behind_s(self, since_s: float) -> float:
         """Add up the periods from reaching the threshold until the backlog is normal again."""
         later = samples_between(self.samples, since_s, self.times.end_s + INCLUSIVE_END_S)
 
         total_s = 0.0
-        is_behind = True
+        is_behind = True  # The caller passes the time at which the flood was detected.
         for (at_s, size), (next_s, _) in pairwise(timed_values(later)):
             if size >= self.threshold_bytes:
                 is_behind = True
@@ -132,15 +131,15 @@ class LogBacklog:
     def _noise_bytes(self) -> float:
         """Return by how much the backlog may change without that being a trend.
 
-        That is the normal level of a backlog that consists only of its steady variation. A shipper
-        that falls behind even before the fault has a large and growing backlog, which is no noise.
+        That is the normal level for the steady phase's variation, taken in place of its size. A
+        backlog that already grows by 1 MB there, with ripples of 30 kB, is measured by the 30 kB.
         """
         sizes = timed_values(steady_samples(self.samples, self.times))
         slope = fit_line(sizes).slope
         detrended = [size - slope * at_s for at_s, size in sizes]
         variation_bytes = percentile(detrended, 0.99) - percentile(detrended, 0.01)
 
-        # The threshold derives from a mean, so the real mean counts if it is the smaller one.
+        # A threshold derives from a mean. The variation replaces the mean only if it is smaller.
         mean_bytes = min(steady_mean(self.samples, self.times), variation_bytes)
         threshold_bytes = _threshold_bytes(mean_bytes, self.shipped_bytes_per_s)
         return _normal_bytes(variation_bytes, threshold_bytes)
@@ -159,8 +158,8 @@ def _threshold_bytes(steady_bytes: float, shipped_bytes_per_s: float) -> float:
     """Return the threshold. With a steady backlog of 50 kB and 10 kB/s shipped, it is 350 kB."""
     threshold = THRESHOLD_FACTOR * steady_bytes
     if shipped_bytes_per_s:
-        threshold = min(threshold, steady_bytes + CEILING_LOGS_S * shipped_bytes_per_s)
-    return max(threshold, FLOOR_LOGS_S * shipped_bytes_per_s, BACKLOG_BYTES_MIN)
+        threshold = min(threshold, steady_bytes + THRESHOLD_DELAY_S_MAX * shipped_bytes_per_s)
+    return max(threshold, THRESHOLD_DELAY_S_MIN * shipped_bytes_per_s, BACKLOG_BYTES_MIN)
 
 
 def _normal_bytes(usual_bytes: float, threshold_bytes: float) -> float:

@@ -37,13 +37,6 @@ class Requirement(NamedTuple):
     is_gap: bool = False  # The problem is a gap in the measurements, so the recovery is unknown.
 
 
-class _Health(NamedTuple):
-    problem: str
-    series: str
-    target: str
-    is_steady: Callable[[float], bool]
-
-
 class LinkRecovery(VerdictPart):
     """Says when a fired link was back in its steady range."""
 
@@ -114,16 +107,17 @@ def measure_recovery(
     if times is None:
         return None
 
-    # The actions are read from the whole history, because an effect can be measured late.
-    fired = [result for result in links if result.status == "fired"]
-    actions = action_results(history, fired_links=[result.link for result in fired])
-    starts_s = [action.started_at_s for action in actions if action.started_at_s is not None]
-    from_s = min(starts_s, default=times.from_release_s)
-
+    # The status uses only what the runner saw, so that both agree.
     requirements = platform_requirements(judged_history, times) + link_requirements(links)
     stable_s = history.experiment.recovery_stable_s
     recovered_s = recovered_at_s(requirements, times.end_s, stable_s)
     status, reason = _status_and_reason(requirements, links, times.end_s, stable_s)
+
+    # The report on the actions uses the whole history, because an effect can be measured late.
+    fired = [result for result in links if result.status == "fired"]
+    actions = action_results(history, fired_links=[result.link for result in fired])
+    starts_s = [action.started_at_s for action in actions if action.started_at_s is not None]
+    from_s = min(starts_s, default=times.from_release_s)
 
     until_s = times.end_s if recovered_s is None else recovered_s
     user_requests = requests_of_users(requests or (), (from_s, until_s))
@@ -188,6 +182,7 @@ def recovered_at_s(
 
 
 def _all_met_since_s(requirements: Sequence[Requirement]) -> float | None:
+    """Return when the last requirement was met, or None if any is not met."""
     return latest_time_s([requirement.met_since_s for requirement in requirements])
 
 
@@ -205,19 +200,20 @@ def platform_requirements(history: History, times: RunTimes) -> list[Requirement
 def _health_requirements(history: History, times: RunTimes) -> Iterator[Requirement]:
     """Yield a requirement for each health series, except those that the run does not probe."""
     pods = history.experiment.workload.pods
-    health_series = [
-        _Health("nodes were NotReady", "nodes_not_ready", "cluster", lambda count: count == 0),
-        _Health("pods were missing", "pods_running", "lab", lambda count: count >= pods),
-        _Health("pods were terminating", "pods_terminating", "lab", lambda count: count == 0),
-        # Any latency is steady, because a read without an answer has no value.
-        _Health("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
+    # Each row has a problem, its series, the target that the probe records, and a test of a value.
+    # A missing value is never healthy, so for Consul, any latency passes and no answer fails.
+    health_series: list[tuple[str, str, str, Callable[[float], bool]]] = [
+        ("nodes were NotReady", "nodes_not_ready", "cluster", lambda count: count == 0),
+        ("pods were missing", "pods_running", "lab", lambda count: count >= pods),
+        ("pods were terminating", "pods_terminating", "lab", lambda count: count == 0),
+        ("Consul's servers did not answer", "consul_read_ms", "servers", lambda _: True),
     ]
-    for problem, series, target, is_steady in health_series:
+    for problem, series, target, is_healthy in health_series:
         if history.should_have(series) and describe_gaps_at_end(history, times, series):
             yield Requirement(f"{series} was not measured", met_since_s=None, is_gap=True)
         elif samples := history.samples(series, target):
             later = samples_after_steady(samples, times)
-            steady_tail = trailing_samples(later, times.steady_end_s, is_steady)
+            steady_tail = trailing_samples(later, times.steady_end_s, is_healthy)
             yield Requirement(problem, steady_tail[0].at_s if steady_tail else None)
 
 

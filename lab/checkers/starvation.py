@@ -10,7 +10,7 @@ node, which the kernel enforces by throttling. Only the time after the steady ph
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Self
 
@@ -42,19 +42,19 @@ THROTTLED_RATIO_MIN = 0.8
 """A shortage needs throttling in at least this share of scheduler periods. An idle node briefly
 reaches 0.4."""
 THROTTLED_THRESHOLD_MAX = 0.95
-"""The threshold never exceeds this, even if bursts throttle a node in single steady samples."""
+"""A node's own threshold stays this low, even if bursts throttle it in the steady phase."""
 BUSY_CORES_SHARE_MIN = 0.9
 """A node without a cap is short of CPU at this share of its cores. The margin allows for jitter."""
 SHORTAGE_SUSTAINED_S = 4
-"""A shortage must span three samples, which are 2 s apart. A node needs far longer to turn
-NotReady, so such a node always counts, and starting pods do not."""
+"""A shortage must last this long, which is three samples 2 s apart. That ignores starting pods, but
+catches every node that turns NotReady, which takes far longer."""
 SYMPTOM_LAG_S = 10
 """A symptom may follow a shortage by this much, which is a little more than a lease of 8 s."""
 
 CRI_SLOWDOWN_FACTOR = 10
 """A slow call takes this multiple of the steady p99."""
 SLOW_CRI_MS_MIN = 1000
-"""It also takes this long: calls take tens of ms, and the kubelet gives up after seconds."""
+"""A slow call takes at least this long. Tens of ms are normal, and time-outs take seconds."""
 CRI_SUSTAINED_S = 2
 """Two calls in a row must be slow, because one may take a second while pods start under a cap."""
 CRI_TIMEOUT_MS = TIMED_OUT_MS["cri_latency_ms"]
@@ -75,6 +75,8 @@ class NodeSamples:
     lease_gaps: Series
     throttling: Series
     cri_calls: Series
+    status_calls: Series  # Only some runs have this series and the next.
+    list_ages: Series
 
     @classmethod
     def from_history(cls, history: History) -> Self:
@@ -82,6 +84,8 @@ class NodeSamples:
             lease_gaps=samples_of_running_nodes(history, "lease_gap_s"),
             throttling=samples_of_running_nodes(history, "node_throttled_ratio"),
             cri_calls=samples_of_running_nodes(history, "cri_latency_ms"),
+            status_calls=samples_of_running_nodes(history, "container_status_ms"),
+            list_ages=samples_of_running_nodes(history, "kubelet_list_age_s"),
         )
 
     def later_cri_calls(self, times: RunTimes) -> list[Sample]:
@@ -105,43 +109,35 @@ class NodeTrouble:
 
 def find_node_trouble(history: History, times: RunTimes, samples: NodeSamples) -> NodeTrouble:
     """Return the nodes that were starved, and those whose runtime was blocked."""
-    # Only a node without a cap can be saturated, and its entry replaces one without any throttling.
-    saturated = _saturated_periods(history, samples.throttling, times)
-    shortages = _throttled_periods(samples.throttling, times) | saturated
+    # A capped node is short of CPU while it is throttled, and another while its cores are busy.
+    uncapped_cores = _cores_of_uncapped_nodes(history, samples.throttling)
+    shortages = _throttled_periods(samples.throttling, times)
+    used_cores = by_target(samples_after_steady(history.samples("node_cpu_cores"), times))
+    for node, cores in uncapped_cores.items():
+        busy_cores = BUSY_CORES_SHARE_MIN * cores
+        shortages[node] = periods_above(used_cores[node], busy_cores, SHORTAGE_SUSTAINED_S)
 
-    runtime_symptoms = _runtime_symptoms(history, times, samples, uncapped_nodes=saturated.keys())
+    # A slow runtime is a symptom of a shortage, and on an uncapped node, so is a stalled one.
+    symptoms = _slow_runtime_periods(samples, times)
+    for node, stalled_s in _stalled_since(samples, times, ignored={}).items():
+        if node in uncapped_cores:
+            symptoms.setdefault(node, []).append((stalled_s, stalled_s + RUNTIME_BLOCKED_S))
+
+    # A runtime is blocked if it stalls outside the shortages.
     return NodeTrouble(
-        starved_since=_starved_since(samples.lease_gaps, shortages, runtime_symptoms, times),
-        blocked_since=_blocked_since(history, times, ignored=shortages),
+        starved_since=_starved_since(samples.lease_gaps, shortages, symptoms, times),
+        blocked_since=_stalled_since(samples, times, ignored=shortages),
     )
 
 
-def _runtime_symptoms(
-    history: History, times: RunTimes, samples: NodeSamples, uncapped_nodes: Collection[str]
-) -> PeriodsByNode:
-    """Return when each runtime was slow. Without a cap, one that stalls entirely counts too."""
-    symptoms = _slow_runtime_periods(samples, times)
-    for node, stalled_s in _blocked_since(history, times, ignored={}).items():
-        if node in uncapped_nodes:
-            symptoms.setdefault(node, []).append((stalled_s, stalled_s + RUNTIME_BLOCKED_S))
-    return symptoms
-
-
-def _saturated_periods(history: History, throttling: Series, times: RunTimes) -> PeriodsByNode:
-    """Return when each node without a cap, which is never throttled, used nearly all its cores."""
+def _cores_of_uncapped_nodes(history: History, throttling: Series) -> dict[str, float]:
     capped_nodes = {ratio.target for ratio in throttling if ratio.value}
-    used_cores = by_target(samples_after_steady(history.samples("node_cpu_cores"), times))
-
-    periods = {}
-    for node, budget in cpu_budgets(history).items():
-        if node not in capped_nodes:
-            busy_cores = BUSY_CORES_SHARE_MIN * budget["cores"]
-            periods[node] = periods_above(used_cores[node], busy_cores, SHORTAGE_SUSTAINED_S)
-    return periods
+    budgets = cpu_budgets(history)
+    return {node: budgets[node]["cores"] for node in budgets if node not in capped_nodes}
 
 
 def _throttled_periods(throttling: Series, times: RunTimes) -> PeriodsByNode:
-    """Return when each node was throttled far more than usual. A steady 0.7 needs 0.85."""
+    """Return when each node was throttled far more than usual, as at 0.85 instead of 0.7."""
     periods = {}
     for node, ratios in by_target(throttling).items():
         steady_ratio = _steady_p99(ratios, times)
@@ -189,19 +185,20 @@ def _starved_since(
 def _onsets_in_shortages_s(
     symptoms: Sequence[Period], shortages: Sequence[Period]
 ) -> Iterator[float]:
+    """Yield the later of the two begins for each symptom during a shortage, or just after it."""
     for symptom_begin_s, symptom_end_s in symptoms:
         for short_from_s, short_until_s in shortages:
             if symptom_begin_s <= short_until_s + SYMPTOM_LAG_S and symptom_end_s >= short_from_s:
                 yield max(symptom_begin_s, short_from_s)
 
 
-def _overdue_periods(gaps: Series, threshold_s_min: float, times: RunTimes) -> list[Period]:
+def _overdue_periods(gaps: Series, min_threshold_s: float, times: RunTimes) -> list[Period]:
     """Return when one node's lease was overdue. Each period starts when the renewal was due.
 
     With a usual gap of 2 s, a gap of 9 s at 100 s has been overdue since 93 s.
     """
     usual_s = _steady_p99(gaps, times)
-    threshold_s = max(threshold_s_min, LEASE_GAP_FACTOR * usual_s)
+    threshold_s = max(min_threshold_s, LEASE_GAP_FACTOR * usual_s)
     streaks = streaks_above(samples_after_steady(gaps, times), threshold_s, sustained_s=0)
     return [(passed_age_at_s(streak[0], usual_s), streak[-1].at_s) for streak in streaks]
 
@@ -211,32 +208,31 @@ def _steady_p99(series: Series, times: RunTimes) -> float:
     return steady.high if steady else 0.0
 
 
-def _blocked_since(history: History, times: RunTimes, ignored: PeriodsByNode) -> dict[str, float]:
-    """Return when each node's runtime became blocked, except around the `ignored` periods."""
-    # Only some runs have these two series.
-    status_calls = _later_samples_outside(ignored, history, times, "container_status_ms")
-    list_ages = _later_samples_outside(ignored, history, times, "kubelet_list_age_s")
+def _stalled_since(
+    samples: NodeSamples, times: RunTimes, ignored: PeriodsByNode
+) -> dict[str, float]:
+    """Return when each node's runtime stopped answering, except around the `ignored` periods."""
+    status_calls = _samples_outside(ignored, samples_after_steady(samples.status_calls, times))
+    list_ages = _samples_outside(ignored, samples_after_steady(samples.list_ages, times))
 
-    blocked_since = {}
+    stalled_since = {}
     for node in {*status_calls, *list_ages}:
         calls = with_timeouts_as_values(status_calls[node], CRI_TIMEOUT_MS)
         timeouts = periods_above(calls, CRI_TIMEOUT_MS, RUNTIME_BLOCKED_S)
         onsets_s = [begin_s for begin_s, _ in timeouts]
 
-        # The runtime was blocked since the last list, not since that list became stale.
+        # The runtime has stalled since the last list, not since that list became stale.
         stale_lists = periods_above(list_ages[node], STALE_LIST_AGE_S, sustained_s=0)
         onsets_s += [begin_s - STALE_LIST_AGE_S for begin_s, _ in stale_lists]
 
         if onsets_s:
-            blocked_since[node] = times.firing_time_s(min(onsets_s))
-    return blocked_since
+            stalled_since[node] = times.firing_time_s(min(onsets_s))
+    return stalled_since
 
 
-def _later_samples_outside(
-    ignored: PeriodsByNode, history: History, times: RunTimes, series: str
-) -> defaultdict[str, list[Sample]]:
+def _samples_outside(ignored: PeriodsByNode, series: Series) -> defaultdict[str, list[Sample]]:
     kept = []
-    for sample in samples_after_steady(samples_of_running_nodes(history, series), times):
+    for sample in series:
         is_ignored = any(
             begin_s - SYMPTOM_LAG_S <= sample.at_s <= end_s + SYMPTOM_LAG_S
             for begin_s, end_s in ignored.get(sample.target, [])

@@ -1,8 +1,8 @@
 """Measures how much CPU a node's system services keep when its pods compete with them.
 
 The *system services* are the kubelet, the container runtime, and the node's other daemons. Their
-*share* is their CPU use divided by their use in the steady phase, so 0.25 means a quarter of what
-they need at rest. It is averaged over the node's grace period, the time after which Kubernetes
+*share* is their CPU use divided by their use *at rest*, in the steady phase before any fault, so
+0.25 is a quarter. It is averaged over the node's grace period, the time after which Kubernetes
 marks a silent node as NotReady. These figures explain why a node starved, but do not decide
 whether it did. An *app node* runs the workload, and a node is *lost* while it is NotReady.
 
@@ -66,9 +66,9 @@ def system_cpu_shares(history: History, times: RunTimes) -> dict[str, float]:
 
 
 def _window_ends_in_flood_s(samples: Series, times: RunTimes, window_s: float) -> list[float]:
-    first_s = times.from_release_s + window_s
-    last_s = times.flood_end_s or times.end_s
-    return [sample.at_s for sample in samples if first_s <= sample.at_s <= last_s]
+    healed_s = times.from_release_s
+    flood_end_s = times.flood_end_s or times.end_s
+    return [sample.at_s for sample in samples if healed_s + window_s <= sample.at_s <= flood_end_s]
 
 
 def worst_share_over_time(history: History, times: RunTimes | None) -> list[Sample]:

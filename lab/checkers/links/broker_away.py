@@ -23,8 +23,8 @@ CONSECUTIVE_FAILURES = 2
 """A silence needs this many unanswered requests, because a busy host can lose a single answer."""
 SILENCE_S_MIN = 5
 """A broker on a starved node can be silent for 2 s. A real outage takes much longer than this."""
-RECOVERED_SILENCE_S_MAX = SILENCE_S_MIN / 2
-"""A recovery still allows the 2 s of a starved node."""
+RECOVERED_ANSWER_AGE_S_MAX = SILENCE_S_MIN / 2
+"""A recovery allows half of that, which is just above the 2 s of a starved node."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
@@ -33,22 +33,22 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("quiet", "this experiment runs without Kafka")
 
     requests = history.samples("kafka_answer_ms")
-    silence = seconds_since_good_value(requests, lambda answer_ms: answer_ms is not None)
-    steady_silence = steady_range(silence, times)
-    later_silence = samples_after_steady(silence, times)
-    longest_s = peak_value(later_silence)
-    if steady_silence is None or longest_s is None:
+    answer_ages = seconds_since_good_value(requests, lambda answer_ms: answer_ms is not None)
+    steady_ages = steady_range(answer_ages, times)
+    later_ages = samples_after_steady(answer_ages, times)
+    longest_s = peak_value(later_ages)
+    if steady_ages is None or longest_s is None:
         return LINK.result("unknown", "too few kafka_answer_ms samples")
 
     steady_answer_ms = steady_range(requests, times)
     evidence = {"answer_ms_steady": steady_answer_ms.model_dump() if steady_answer_ms else None}
-    measurement = Measurement(LINK, steady_silence, longest_s, evidence)
+    measurement = Measurement(LINK, steady_ages, longest_s, evidence)
 
     fired_at_s = _first_silence_at_s(samples_after_steady(requests, times))
     if fired_at_s is None:
         return measurement.quiet("the broker answered the whole time")
 
-    recovered_at_s = recovery_time_s(later_silence, RECOVERED_SILENCE_S_MAX, fired_at_s)
+    recovered_at_s = recovery_time_s(later_ages, RECOVERED_ANSWER_AGE_S_MAX, fired_at_s)
     reason = f"the broker did not answer for up to {longest_s:.0f} s"
     return measurement.fired(reason, fired_at_s, recovered_at_s)
 

@@ -35,7 +35,7 @@ from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import Event, History, Sample
 
-CONSECUTIVE_FAILURES = 2
+FAILURES_TO_FIRE = 2
 """Users retry once, and two failures in a row are not chance."""
 STEADY_DEPLOYS_MIN = 3
 """The steady phase must have this many deploys. The shortest steady phase has six."""
@@ -53,7 +53,7 @@ CAUSES_BY_STEP = {
 
 
 def check(history: History, times: RunTimes) -> LinkResult:
-    """Fire if `CONSECUTIVE_FAILURES` deploys in a row fail, at any step."""
+    """Fire if `FAILURES_TO_FIRE` deploys in a row fail, at any step."""
     deploys = started_deploys(history)
     baseline = steady_samples(deploys, times)
     later = samples_after_steady(deploys, times)
@@ -62,27 +62,27 @@ def check(history: History, times: RunTimes) -> LinkResult:
         count = pluralize(len(baseline), "deploy")
         return LINK.result("unknown", f"only {count} in the steady phase and {len(later)} after it")
 
-    steady_streak = max(present_values(consecutive_failures(baseline)))
-    steady = SteadyRange(low=0, high=steady_streak, n=len(baseline))
-    streak_lengths = consecutive_failures(later)
+    most_in_a_row = max(present_values(consecutive_failures(baseline)))
+    steady = SteadyRange(low=0, high=most_in_a_row, n=len(baseline))
+    failures_in_a_row = consecutive_failures(later)
     evidence = _collect_evidence(baseline, later)
-    measurement = Measurement(LINK, steady, peak_value(streak_lengths), evidence)
+    measurement = Measurement(LINK, steady, peak_value(failures_in_a_row), evidence)
 
     failures = _failures_by_step(later)
     if not failures:
         return measurement.quiet(f"none of {len(later)} deploys failed")
 
-    streaks = [streak for streak in failure_streaks(later) if len(streak) >= CONSECUTIVE_FAILURES]
+    streaks = [streak for streak in failure_streaks(later) if len(streak) >= FAILURES_TO_FIRE]
     if not streaks:
         return measurement.quiet(
             f"{failures.total()} of {len(later)} deploys failed, "
-            f"but never {CONSECUTIVE_FAILURES} in a row"
+            f"but never {FAILURES_TO_FIRE} in a row"
         )
 
     first_failure, *_ = streaks[0]
     fired_at_s = max(turned_bad_at_s(first_failure), times.steady_end_s)
     measurement.rank_causes(CAUSES_BY_STEP.get(first_failure.failed_step, ()))
-    recovered_at_s = recovery_time_s(streak_lengths, threshold=0, fired_at_s=fired_at_s)
+    recovered_at_s = recovery_time_s(failures_in_a_row, threshold=0, fired_at_s=fired_at_s)
     return measurement.fired(_fired_reason(later, measurement.peak), fired_at_s, recovered_at_s)
 
 
@@ -139,6 +139,7 @@ LINK = Link(
     short="deploys",
     measure="consecutive failed canary deploys",
     unit="deploys",
+    # Any of these may cause the link. `CAUSES_BY_STEP` ranks them for a particular failure.
     causes=(STARVATION_LINK, CONSUL_LINK, VAULT_LINK, BALANCER_LINK),
     needs_probe_for="deploy_ms",
     sources=("deploy_ms",),

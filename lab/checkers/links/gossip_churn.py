@@ -2,12 +2,15 @@
 
 The link *fires* if too large a share of the pool changes within a sliding window (the *churn*), or
 is lost at the same time. Otherwise it is *quiet*. A member is *gone* if it has failed or left, and
-*lost* if it is gone without an orderly departure. Members whose pods a fault replaces on purpose
-do not count at all. In most runs, an event says whether the member's process was `living`.
+*lost* if it is gone without an orderly departure.
+
+A change is *planned* if a fault replaced the member's pod on purpose. Planned changes are no churn,
+but the figures that describe Consul's own view of the pool include them.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Any
 
 from lab.checkers.links.link_numbers import EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
@@ -51,30 +54,44 @@ CHURN_DURATION_S_MIN = 2
 """The churn must last for more than one sample."""
 
 
+@dataclass(frozen=True, slots=True)
+class _Churn:
+    """Holds the churn after the steady phase, and what it is compared with."""
+
+    later_shares: Series
+    steady_share_max: float
+    pool_size: int
+
+    @property
+    def margin(self) -> float:
+        """Return how far a share must rise above its steady state to fire the link."""
+        return max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / self.pool_size)
+
+
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if the churn, or the share of lost members, is clearly above its steady state."""
-    churn = churn_share(history, times)
-    steady_churn = steady_range(churn, times)
-    later_churn = samples_after_steady(churn, times)
+    shares = churn_share(history, times)
+    steady = steady_range(shares, times)
+    later_shares = samples_after_steady(shares, times)
     pool_size = steady_pool_size(history, times)
-    if steady_churn is None or not present_values(later_churn) or not pool_size:
+    if steady is None or not present_values(later_shares) or not pool_size:
         return LINK.result("unknown", "too few member samples")
 
+    churn = _Churn(later_shares, steady.high, pool_size)
+    fired_at_s = _fired_at_s(history, times, churn)
+
     evidence = _collect_evidence(history, times, pool_size)
-    measurement = Measurement(LINK, steady_churn, peak_value(later_churn), evidence)
-
-    # Either share must rise by this margin above its steady state. A recovery allows half of it.
-    margin = max(CHURN_SHARE_MIN, CHANGED_MEMBERS_MIN / pool_size)
-    fired_at_s = _first_trouble_s(history, times, later_churn, steady_churn.high, margin)
     if fired_at_s is not None:
-        calm_churn = steady_churn.high + margin / 2
-        recovered_at_s = _recovered_at_s(history, times, later_churn, calm_churn, fired_at_s)
-        return _fired_result(history, times, measurement, fired_at_s, recovered_at_s)
+        evidence |= _explain_firing(history, times, pool_size, fired_at_s)
+    measurement = Measurement(LINK, steady, peak_value(later_shares), evidence)
 
-    if not has_enough_samples(later_churn):
+    if fired_at_s is not None:
+        recovered_at_s = _recovered_at_s(history, times, churn, fired_at_s)
+        return measurement.fired(_fired_reason(measurement), fired_at_s, recovered_at_s)
+    if not has_enough_samples(later_shares):
         return measurement.unknown("more than half of the member samples are missing")
     return measurement.quiet(
-        f"fewer than {100 * margin:.0f} % of a pool of {pool_size} "
+        f"fewer than {100 * churn.margin:.0f} % of a pool of {pool_size} "
         f"changed within {CHURN_WINDOW_S} s"
     )
 
@@ -95,26 +112,26 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
     return shares
 
 
-def _first_trouble_s(
-    history: History, times: RunTimes, churn: Series, steady_churn: float, margin: float
-) -> float | None:
+def _fired_at_s(history: History, times: RunTimes, churn: _Churn) -> float | None:
+    churn_threshold = churn.steady_share_max + churn.margin
+    periods = periods_above(churn.later_shares, churn_threshold, CHURN_DURATION_S_MIN)
+
     lost = lost_share(history, times)
-    lost_threshold = steady_peak(lost, times) + margin
-    periods = [
-        *periods_above(churn, steady_churn + margin, CHURN_DURATION_S_MIN),
-        *periods_above(samples_after_steady(lost, times), lost_threshold, CHURN_DURATION_S_MIN),
-    ]
+    lost_threshold = steady_peak(lost, times) + churn.margin
+    later_lost = samples_after_steady(lost, times)
+    periods += periods_above(later_lost, lost_threshold, CHURN_DURATION_S_MIN)
     return min((begin_s for begin_s, _ in periods), default=None)
 
 
 def _recovered_at_s(
-    history: History, times: RunTimes, churn: Series, calm_churn: float, fired_at_s: float
+    history: History, times: RunTimes, churn: _Churn, fired_at_s: float
 ) -> float | None:
     """Return the time from which the churn and the false positives are back to normal.
 
     The lost share cannot show a recovery, because Consul lists a failed member for 72 h.
     """
-    recoveries_s = [recovery_time_s(churn, calm_churn, fired_at_s)]
+    calm_share = churn.steady_share_max + churn.margin / 2
+    recoveries_s = [recovery_time_s(churn.later_shares, calm_share, fired_at_s)]
 
     false_positives = history.samples("gossip_false_positives")
     later = samples_after_steady(false_positives, times)
@@ -124,30 +141,29 @@ def _recovered_at_s(
     return latest_time_s(recoveries_s)
 
 
-def _fired_result(
-    history: History,
-    times: RunTimes,
-    measurement: Measurement,
-    fired_at_s: float,
-    recovered_at_s: float | None,
-) -> LinkResult:
+def _fired_reason(measurement: Measurement) -> str:
     evidence = measurement.evidence
-    faults = history.faults_with(Effect.AGENTS_LOST)
-    fault_names = {fault.name for fault in faults if fault.injected_s <= fired_at_s}
-    if fault_names:
-        evidence["faults"] = sorted(fault_names)
-    measurement.rank_causes(_causes_of_departures(history, times, fired_at_s))
-    evidence["includes_replacements"] = _are_replacements_gone(history, times, evidence["pool"])
-
     members = pluralize(evidence["members_gone"], "member")
     if evidence["includes_replacements"]:
         members += " and replacements"
-    peak_percent = 100 * (measurement.peak or 0)
-    reason = (
+    return (
         f"{members} {_departure_verb(evidence)}, in a pool of {evidence['pool']:,}; "
-        f"up to {peak_percent:.0f} % of it changed within {CHURN_WINDOW_S} s"
+        f"up to {100 * (measurement.peak or 0):.0f} % of it changed within {CHURN_WINDOW_S} s"
     )
-    return measurement.fired(reason, fired_at_s, recovered_at_s)
+
+
+def _explain_firing(
+    history: History, times: RunTimes, pool_size: int, fired_at_s: float
+) -> dict[str, Any]:
+    """Return the evidence that only a fired link has: its causes, and which members were gone."""
+    evidence: dict[str, Any] = {}
+    faults = history.faults_with(Effect.AGENTS_LOST)
+    names = {fault.name for fault in faults if fault.injected_s <= fired_at_s}
+    if names:
+        evidence["faults"] = sorted(names)
+    evidence["explained_by"] = _causes_of_departures(history, times, fired_at_s)
+    evidence["includes_replacements"] = _gone_includes_replacements(history, times, pool_size)
+    return evidence
 
 
 def _causes_of_departures(history: History, times: RunTimes, fired_at_s: float) -> list[int]:
@@ -161,19 +177,23 @@ def _causes_of_departures(history: History, times: RunTimes, fired_at_s: float) 
         if change.pod_change and change.pod_change.cause == "eviction":
             departures_by_link[EVICTION_LINK] += 1
         elif event["state"] == "failed" and event.get("living", True):
-            departures_by_link[STARVATION_LINK] += 1  # The agent ran, but did not answer in time.
+            # As far as is known, the agent's process was alive, but did not answer in time.
+            departures_by_link[STARVATION_LINK] += 1
     return [link for link, _ in departures_by_link.most_common()]
 
 
-def _are_replacements_gone(history: History, times: RunTimes, pool_size: int) -> bool:
+def _gone_includes_replacements(history: History, times: RunTimes, pool_size: int) -> bool:
+    """Return whether some of the gone members had only joined after the steady phase.
+
+    That is so if more are gone than the pool had, or if the first change of one was to join.
+    """
     first_states: dict[str, str] = {}
     for event in times.judged_events(history, "member_change"):
         first_states.setdefault(event["member"], event["state"])
     joined_later = {member for member, state in first_states.items() if state not in GONE_STATES}
 
     gone = gone_members(history, times)
-    outnumber_originals = len(gone) > pool_size
-    return outnumber_originals or not gone.isdisjoint(joined_later)
+    return len(gone) > pool_size or not gone.isdisjoint(joined_later)
 
 
 def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict[str, Any]:
@@ -212,7 +232,7 @@ def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | N
     changes = times.judged_events(history, "member_change")
     failures = [event for event in changes if event["state"] == "failed"]
 
-    # In a run that does not record `living`, these figures are unknown.
+    # `living` says whether the member's process ran. If a run lacks it, these figures are unknown.
     phantoms = [event for event in returns if event.get("living") is False]
     falsely_failed = [event["member"] for event in failures if event.get("living")]
     is_recorded = any("living" in event.fields for event in history.events_of("member_change"))

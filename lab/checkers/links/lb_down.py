@@ -51,7 +51,7 @@ STALE_AGE_FACTOR = 3
 LOST_SHARE_MIN = 0.5
 """Losing this share of the backends is an outage for the users. One node in five is only 0.2."""
 BACKENDS_DOWN_S = 4
-"""The loss must last for three samples. A reload alone loses no backends."""
+"""The loss must last for three samples, 2 s apart. A reload alone loses no backends."""
 LOST_BACKENDS_CAUSES = (EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK)
 """These links can take backends away, the likeliest first."""
 
@@ -94,12 +94,12 @@ def check(history: History, times: RunTimes) -> LinkResult:
     )
 
 
-def _stale_config_condition(ages: Series, steady_age_s: float) -> Condition:
-    stale_s = max(STALE_CONFIG_AGE_S, STALE_AGE_FACTOR * steady_age_s)
+def _stale_config_condition(ages: Series, steady_age_s_max: float) -> Condition:
+    stale_s = max(STALE_CONFIG_AGE_S, STALE_AGE_FACTOR * steady_age_s_max)
     return Condition(
         ages,
         threshold=stale_s,
-        recovery_threshold=max(STALE_CONFIG_AGE_S / 2, steady_age_s),
+        recovery_threshold=max(STALE_CONFIG_AGE_S / 2, steady_age_s_max),
         description="its configuration was up to {peak} s old",
         summary="the load balancer's configuration was up to {peak} s old",
         find_onset_s=lambda sample: passed_age_at_s(sample, stale_s),

@@ -4,9 +4,9 @@ The link *fires* if the backlog of undelivered logs, or the rate at which lines 
 above normal. Otherwise it is *quiet*.
 
 The *flood* is the time in which the log shippers catch up. It follows an outage of Kafka, or else a
-*burst* of requests that the load generator sends for that purpose. Later links count from the
-flood, so this module also has its timeline. The broker's fault is healed at `broker_release_s`, it
-answers again at `flood_at_s`, and `flood_period_s` lasts from then until the backlog has drained.
+*burst* of requests from the load generator, whose profile for that is also called "flood". Later
+links count from the flood, so this module also has its timeline: the broker's fault is healed
+(*released*), Kafka answers again, and the backlog drains.
 """
 
 from collections.abc import Sequence
@@ -32,7 +32,7 @@ from lab.history.history import Event, History, Sample
 
 RATE_GROWTH_FACTOR = 3
 LINES_PER_S_MIN = 100
-"""A flood ships this multiple of the highest steady rate, and at least this many lines."""
+"""A flood ships this multiple of the highest steady rate, and at least this many per second."""
 RATE_SUSTAINED_S = 1
 """A high rate must last, because catching up after a short stall triples it for one sample."""
 
@@ -49,16 +49,17 @@ def check(history: History, times: RunTimes) -> LinkResult:
     evidence = _collect_evidence(history, times, backlog)
     measurement = Measurement(LINK, steady_sizes, peak_bytes, evidence)
 
-    large_backlog = first_crossing(later_sizes, backlog.threshold_bytes, BACKLOG_SUSTAINED_S)
-    high_rate = _first_high_rate(history, times)
-    if large_backlog or high_rate:
-        fired_at_s = min(sample.at_s for sample in (large_backlog, high_rate) if sample)
+    first_large_sample = first_crossing(later_sizes, backlog.threshold_bytes, BACKLOG_SUSTAINED_S)
+    first_fast_sample = _first_high_rate(history, times)
+    crossings = [sample for sample in (first_large_sample, first_fast_sample) if sample]
+    if crossings:
+        fired_at_s = min(sample.at_s for sample in crossings)
+        recovered_at_s = recovery_time_s(later_sizes, backlog.normal_bytes, fired_at_s)
+        measurement.evidence["behind_s"] = backlog.time_behind_s(fired_at_s)
         reason = (
             f"the backlog reached {_format_bytes(peak_bytes)}; "
             f"in the steady state it was {_format_bytes(steady_sizes.high, decimals=1)}"
         )
-        recovered_at_s = recovery_time_s(later_sizes, backlog.normal_bytes, fired_at_s)
-        measurement.evidence["behind_s"] = backlog.time_behind_s(fired_at_s)
         return measurement.fired(reason, fired_at_s, recovered_at_s)
 
     if not has_enough_samples(later_sizes):
@@ -130,7 +131,8 @@ def broker_release_s(history: History, times: RunTimes) -> float | None:
     heals = broker_heal_events(history)
     if not heals or times.release_s is None:
         return None
-    # The runner's last release step begins before its heal event, but may concern another fault.
+    # A release that begins at 90 s and logs its heal at 92 s counts from 90 s. But if the run's
+    # last release is that of another fault at 150 s, only the 92 s are known.
     return min(times.release_s, heals[-1].at_s)
 
 
@@ -159,16 +161,16 @@ def flood_period_s(history: History, times: RunTimes) -> Period | None:
     below the link's threshold has no flood.
     """
     if burst := history.first_event("locust", profile="flood", change="start"):
-        return burst.at_s, _flood_end_s(history, times, draining_since_s=burst_end_s(times))
+        return burst.at_s, _drained_at_s(history, times, since_s=burst_end_s(times))
 
     begin_s = flood_at_s(history, times)
     if begin_s is None or check(history, times).status != "fired":
         return None
-    return begin_s, _flood_end_s(history, times, draining_since_s=begin_s)
+    return begin_s, _drained_at_s(history, times, since_s=begin_s)
 
 
-def _flood_end_s(history: History, times: RunTimes, draining_since_s: float) -> float:
-    return LogBacklog.from_history(history, times).drained_at_s(draining_since_s) or times.end_s
+def _drained_at_s(history: History, times: RunTimes, since_s: float) -> float:
+    return LogBacklog.from_history(history, times).drained_at_s(since_s) or times.end_s
 
 
 LINK = Link(

@@ -1,12 +1,13 @@
-"""Checks link 10 of the cascade: the failure outlasts its cause, which makes it metastable.
+"""Checks link 10 of the cascade (`LINK`): the failure outlasts its cause, so it is metastable.
 
-The *trigger* is a fault or a synthetic burst of logs. The *cause* is gone once the trigger has
-ended and the backlog of logs has drained. The *deadline* is `metastable_after_s` later. This link
-has no probe, and is judged from the *platform links*, those from the loss of nodes (3) on:
+The link *fires* if a *platform link*, one from the loss of nodes (3) on, has not recovered at the
+deadline. It is *quiet* if all of them had, and *unknown* if the run cannot tell.
 
-    fired    a platform link had not recovered at the deadline
-    quiet    all platform links had recovered by then, or by the end of a shorter run
-    unknown  the trigger never ended, the run ended too early to tell, or a link was not measured
+The deadline follows from three moments:
+
+1. The *trigger* ends: the fault is healed, Kafka's broker answers, and any burst of logs is over.
+2. The *cause* is gone: the backlog of logs that the trigger left has drained, or has stalled.
+3. The *deadline* is `metastable_after_s` later.
 """
 
 import math
@@ -28,9 +29,8 @@ from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
 from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 
-LINK_NUMBER_MAX = 99
-"""Links that are added later, up to this number, count as causes of this link."""
-PLATFORM_RANGE = f"from {FIRST_PLATFORM_LINK} on"
+PLATFORM_LINKS = tuple(filter(is_platform_link, range(100)))
+"""The numbers of all platform links, with room for links that are added later."""
 STALLED_S = 60.0
 """A backlog that has not shrunk for this long is no longer a flood. Chosen: Filebeat's longest
 pause between two retries."""
@@ -38,19 +38,30 @@ pause between two retries."""
 
 @dataclass(frozen=True, slots=True)
 class _CauseEnd:
-    """Holds the time from which the platform must recover, and a clause for what happened then."""
+    """Holds when the cause was gone, and when the platform must have recovered."""
 
     at_s: float
-    clause: str
+    allowed_s: float
+    event: str  # What happened at `at_s`, as in "the flood had ended".
+
+    @property
+    def deadline_s(self) -> float:
+        return self.at_s + self.allowed_s
+
+    def describe_deadline(self) -> str:
+        return f"{self.allowed_s:.0f} s after {self.event}"
+
+    def as_evidence(self) -> dict[str, Any]:
+        return {"cause_gone_at_s": self.at_s, "judged_at_s": self.deadline_s}
 
 
 def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> LinkResult:
-    """Fire if one of the `earlier` platform links has not recovered in time."""
+    """Follow the run from its trigger to the deadline, and judge it at the last step it reached."""
     platform = [result for result in earlier if is_platform_link(result.link)]
 
-    if _does_fault_outlast_run(history, times):
+    if _has_lasting_fault(history, times):
         return LINK.result("unknown", "no fault was healed before the run ended")
-    if not _had_trigger(history, times):
+    if not _has_healed_fault_or_burst(history, times):
         return _judge_without_trigger(platform)
 
     trigger_end_s = _trigger_end_s(history, times)
@@ -63,14 +74,19 @@ def check(history: History, times: RunTimes, earlier: Sequence[LinkResult]) -> L
     return _judge_at_deadline(history, times, platform, cause_end)
 
 
-def _does_fault_outlast_run(history: History, times: RunTimes) -> bool:
+def _has_lasting_fault(history: History, times: RunTimes) -> bool:
+    """Return whether a fault was never healed, or the nodes that it took had no time to return."""
     if find_planned_losses(history) and not history.experiment.recovery_s:
-        return True  # Without a recovery phase, the nodes that a fault took have no time to return.
+        return True
     return had_fault(history) and not times.has_healed_fault
 
 
-def _had_trigger(history: History, times: RunTimes) -> bool:
+def _has_healed_fault_or_burst(history: History, times: RunTimes) -> bool:
     return times.has_healed_fault or has_burst(history)
+
+
+def _has_kafka(history: History) -> bool:
+    return bool(history.experiment.workload.logging)
 
 
 def _judge_without_trigger(platform: Sequence[LinkResult]) -> LinkResult:
@@ -101,50 +117,59 @@ def _judge_during_flood(
 def _judge_at_deadline(
     history: History, times: RunTimes, platform: Sequence[LinkResult], cause_end: _CauseEnd
 ) -> LinkResult:
-    """Judge a run whose cause is gone. The evidence `still_out` lists the links that were late."""
-    allowed_s = history.experiment.metastable_after_s
-    deadline_s = cause_end.at_s + allowed_s
-    timing = {"cause_gone_at_s": cause_end.at_s, "judged_at_s": deadline_s}
-
-    if deadline_s > times.end_s and not _have_all_recovered(platform):
-        reason = f"the run ended {math.ceil(deadline_s - times.end_s)} s too early to tell"
+    missing_s = cause_end.deadline_s - times.end_s
+    if missing_s > 0 and not _have_all_recovered(platform):
+        reason = f"the run ended {math.ceil(missing_s)} s too early to tell"
         if history.experiment.stop_early:
             reason += "; to watch for a recovery, run it without --stop-early"
-        return LINK.result("unknown", reason, evidence=timing)
+        return LINK.result("unknown", reason, evidence=cause_end.as_evidence())
 
-    when = f"{allowed_s:.0f} s after {cause_end.clause}"
+    if late := _late_links(platform, cause_end.deadline_s):
+        return _fired_result(late, cause_end)
+    return _in_time_result(platform, cause_end)
+
+
+def _late_links(platform: Sequence[LinkResult], deadline_s: float) -> list[LinkResult]:
+    """Return the links that had fired, and are known not to have recovered, by the deadline."""
+    late = []
+    for result in fired_platform_links(platform):
+        # A link that was not measured at the end has no time of recovery, but may have recovered.
+        if _fired_after(result, deadline_s) or UNSEEN_AT_END in result.evidence:
+            continue
+        if result.recovered_at_s is None or result.recovered_at_s > deadline_s:
+            late.append(result)
+    return late
+
+
+def _fired_result(late: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResult:
+    numbers = [result.link for result in late]
+    names = ", ".join(f"{result.link} ({result.title})" for result in late)
+    return LINK.result(
+        "fired",
+        f"{cause_end.describe_deadline()}, these links had not recovered: {names}",
+        fired_at_s=cause_end.deadline_s,
+        peak=float(len(late)),
+        recovered_at_s=latest_time_s([result.recovered_at_s for result in late]),
+        evidence={**cause_end.as_evidence(), "still_out": numbers, "explained_by": numbers},
+    )
+
+
+def _in_time_result(platform: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResult:
     fired = fired_platform_links(platform)
-    failing = [result for result in fired if _was_seen_failing_at(result, deadline_s)]
-    if failing:
-        numbers = [result.link for result in failing]
-        names = ", ".join(f"{result.link} ({result.title})" for result in failing)
-        return LINK.result(
-            "fired",
-            f"{when}, these links had not recovered: {names}",
-            fired_at_s=deadline_s,
-            peak=float(len(failing)),
-            recovered_at_s=latest_time_s([result.recovered_at_s for result in failing]),
-            evidence={**timing, "still_out": numbers, "explained_by": numbers},
+    deadline_s = cause_end.deadline_s
+    later = [f"link {result.link}" for result in fired if _fired_after(result, deadline_s)]
+    if later:
+        reason = (
+            f"{cause_end.describe_deadline()}, all links from {FIRST_PLATFORM_LINK} on "
+            f"were steady, but {join_with_and(later)} fired later"
         )
-
-    fired_later = [f"link {result.link}" for result in fired if _fired_after(result, deadline_s)]
-    if fired_later:
-        names = join_with_and(fired_later)
-        reason = f"{when}, all links {PLATFORM_RANGE} were steady, but {names} fired later"
     else:
         reason = _describe_recovery(platform)
-    return _quiet_if_measured(platform, reason, {**timing, "still_out": []})
+    return _quiet_if_measured(platform, reason, {**cause_end.as_evidence(), "still_out": []})
 
 
 def _have_all_recovered(platform: Sequence[LinkResult]) -> bool:
     return all(result.recovered_at_s is not None for result in fired_platform_links(platform))
-
-
-def _was_seen_failing_at(fired: LinkResult, at_s: float) -> bool:
-    # A link that was not measured at the end has no time of recovery, but may have recovered.
-    if _fired_after(fired, at_s) or UNSEEN_AT_END in fired.evidence:
-        return False
-    return fired.recovered_at_s is None or fired.recovered_at_s > at_s
 
 
 def _fired_after(result: LinkResult, at_s: float) -> bool:
@@ -153,8 +178,8 @@ def _fired_after(result: LinkResult, at_s: float) -> bool:
 
 def _describe_recovery(platform: Sequence[LinkResult]) -> str:
     if fired_platform_links(platform):
-        return f"all links {PLATFORM_RANGE} returned to their steady range in time"
-    return f"no link {PLATFORM_RANGE} fired"
+        return f"all links from {FIRST_PLATFORM_LINK} on returned to their steady range in time"
+    return f"no link from {FIRST_PLATFORM_LINK} on fired"
 
 
 def _quiet_if_measured(
@@ -173,7 +198,7 @@ def _quiet_if_measured(
 def _trigger_end_s(history: History, times: RunTimes) -> float | None:
     """Return when Kafka answered again and any burst was over, or None if it never answered."""
     last_heal_s = times.from_release_s
-    if not history.experiment.workload.logging:  # The run has no Kafka.
+    if not _has_kafka(history):
         return last_heal_s
 
     answered_s = answered_at_s(history, last_heal_s)
@@ -184,21 +209,22 @@ def _trigger_end_s(history: History, times: RunTimes) -> float | None:
 
 def _find_cause_end(history: History, times: RunTimes, trigger_end_s: float) -> _CauseEnd | None:
     """Return the end of the cause, or None while the backlog is still draining."""
-    if not history.experiment.workload.logging:
-        return _CauseEnd(trigger_end_s, "the cause was gone")
+    allowed_s = history.experiment.metastable_after_s
+    if not _has_kafka(history):
+        return _CauseEnd(trigger_end_s, allowed_s, "the cause was gone")
 
     backlog = LogBacklog.from_history(history, times)
     drained_s = backlog.drained_at_s(trigger_end_s)
     if drained_s is not None:
-        clause = "the flood had ended" if drained_s > trigger_end_s else "the cause was gone"
-        return _CauseEnd(drained_s, clause)
+        event = "the flood had ended" if drained_s > trigger_end_s else "the cause was gone"
+        return _CauseEnd(drained_s, allowed_s, event)
 
     # The backlog never drained. If it has stalled, the flood ended at its lowest point.
     sizes = timed_values(samples_between(backlog.samples, trigger_end_s, times.end_s))
     if not _has_stalled(sizes):
         return None
     lowest_at_s, _ = min(sizes, key=itemgetter(1))
-    return _CauseEnd(lowest_at_s, "the backlog of logs had stopped draining")
+    return _CauseEnd(lowest_at_s, allowed_s, "the backlog of logs had stopped draining")
 
 
 def _has_stalled(sizes: Sequence[tuple[float, float]]) -> bool:
@@ -210,17 +236,20 @@ def _has_stalled(sizes: Sequence[tuple[float, float]]) -> bool:
 
 
 def decided_at_s(history: History, times: RunTimes) -> float | None:
-    """Return the deadline, which the runner awaits before it stops early, if it is known."""
-    # Waiting decides nothing if there is nothing to recover from, or no probe for Kafka's return.
-    lacks_probe = history.experiment.workload.logging and not history.targets("kafka_answer_ms")
-    if not _had_trigger(history, times) or lacks_probe:
+    """Return until when the runner must wait before it may stop early, or None if not yet known.
+
+    That is the deadline. A run without a trigger, or without a probe for Kafka's return, never gets
+    one, and may stop at any time after its steady phase.
+    """
+    lacks_probe = _has_kafka(history) and not history.targets("kafka_answer_ms")
+    if not _has_healed_fault_or_burst(history, times) or lacks_probe:
         return times.steady_end_s
 
     trigger_end_s = _trigger_end_s(history, times)
     if trigger_end_s is None:
         return None
     cause_end = _find_cause_end(history, times, trigger_end_s)
-    return cause_end.at_s + history.experiment.metastable_after_s if cause_end else None
+    return cause_end.deadline_s if cause_end else None
 
 
 def fired_platform_links(links: Sequence[LinkResult]) -> list[LinkResult]:
@@ -246,7 +275,7 @@ LINK = Link(
     short="no calm",
     measure="links from 3 on still out of their steady range after the cause is gone",
     unit="links",
-    causes=tuple(filter(is_platform_link, range(LINK_NUMBER_MAX + 1))),
-    check=None,  # The judge calls `check` last, because it takes the other links' results.
+    causes=PLATFORM_LINKS,
+    check=None,  # The `check` above needs the other links' results, so the judge calls it itself.
     describe=None,
 )

@@ -1,9 +1,9 @@
 """Checks link 2 of the cascade: a node's kubelet and container runtime stop working properly.
 
-The link *fires* if a node is *starved* of CPU, or if its runtime is *blocked* although it has CPU.
-Otherwise it is *quiet*. `lab.checkers.starvation` finds these nodes, and this module reports the
-trouble that began first. The *lease gap* is the time since a kubelet's last heartbeat, and *CRI* is
-the runtime's API. The *flood* of delayed logs begins when the last fault is healed.
+The link *fires* if a node is *starved* of CPU, or if its runtime is *blocked*: it has CPU, but does
+not list its containers or report their state. `lab.checkers.starvation` finds these nodes, and this
+module reports the trouble that began first. The *lease gap* is the time since a kubelet's last
+heartbeat, and *CRI* is the runtime's API. The *flood* of logs begins when the last fault is healed.
 """
 
 from collections.abc import Collection
@@ -41,14 +41,14 @@ from lab.history.planned_losses import find_node_stops
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if any node was starved or had a blocked runtime."""
     samples = NodeSamples.from_history(history)
-    steady_gap = steady_range(samples.lease_gaps, times)
+    steady_gaps = steady_range(samples.lease_gaps, times)
     later_gaps = samples_after_steady(samples.lease_gaps, times)
-    if steady_gap is None or not present_values(later_gaps):
+    if steady_gaps is None or not present_values(later_gaps):
         return LINK.result("unknown", "too few lease_gap_s samples")
 
     trouble = find_node_trouble(history, times, samples)
     evidence = _collect_evidence(history, times, samples, trouble.starved_since)
-    measurement = Measurement(LINK, steady_gap, peak_value(later_gaps), evidence)
+    measurement = Measurement(LINK, steady_gaps, peak_value(later_gaps), evidence)
 
     if trouble.began_with_blocked_runtime:
         return _blocked_result(history, trouble.blocked_since, times, measurement)
@@ -57,7 +57,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     if not has_enough_samples(later_gaps):
         return measurement.unknown("more than half of the lease samples are missing")
-    if find_node_stops(history):
+    if find_node_stops(history):  # The nodes that a fault stopped were not judged.
         return measurement.quiet("every lease of the other nodes was renewed in time")
     return measurement.quiet("every lease was renewed in time")
 
@@ -75,8 +75,8 @@ def _collect_evidence(
 
     if share_by_node := system_cpu_shares(history, times):
         evidence["system_services_share"] = share_by_node  # How much of their usual CPU they kept.
-    if least_protected := tightest_cpu_margin(history, times):
-        evidence["margin"] = least_protected._asdict()
+    if margin := tightest_cpu_margin(history, times):
+        evidence["margin"] = margin._asdict()  # The CPU that the least protected kubelet keeps.
     return evidence
 
 
@@ -96,8 +96,7 @@ def _starved_result(
 
     nodes = _describe_starved_count(history, starved_since, samples)
     longest_gap_s = measurement.peak or 0
-    has_lease_expired = longest_gap_s >= LEASE_S
-    verb = "starved" if has_lease_expired else "ran short of CPU"
+    verb = "starved" if longest_gap_s >= LEASE_S else "ran short of CPU"
     reason = f"{nodes} {verb}, {first_node} first; the longest lease gap was {longest_gap_s:.0f} s"
 
     shares = measurement.evidence.get("system_services_share")
@@ -142,10 +141,7 @@ def _blocked_result(
 
 
 def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
-    """Return how much of its usual CPU the worst kubelet kept in the flood, for the reports.
-
-    It is None if a runtime was blocked, all nodes had recovered before, or no kubelet lost any CPU.
-    """
+    """Return the lowest share of its usual CPU that a kubelet got, if that explains the result."""
     if "blocked" in result.evidence or not _lasted_into_flood(result.recovered_at_s, times):
         return None
 
@@ -156,7 +152,8 @@ def kept_cpu_share(result: LinkResult, times: RunTimes) -> float | None:
 
 def _lasted_into_flood(recovered_at_s: float | None, times: RunTimes) -> bool:
     """The CPU shares are measured in the flood, so they do not explain earlier trouble."""
-    return not recovered_at_s or recovered_at_s > times.from_release_s
+    flood_begin_s = times.from_release_s
+    return not recovered_at_s or recovered_at_s > flood_begin_s
 
 
 def _describe_starvation(result: LinkResult, _: RunTimes) -> str:

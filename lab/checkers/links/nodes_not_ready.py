@@ -50,22 +50,22 @@ def check(history: History, times: RunTimes) -> LinkResult:
         return LINK.result("unknown", f"not Ready in the steady phase: {join_names(never_ready)}")
 
     losses = _unexcused_losses(history, intervals, times.steady_end_s)
-    injected_nodes = _nodes_taken_by_faults(history)
+    taken_nodes = _nodes_taken_by_faults(history)
     node_count = len(intervals)
 
     steady = SteadyRange(low=0, high=0, n=node_count)  # Normally, none of the nodes is lost.
-    evidence = _collect_evidence(losses, injected_nodes, times)
+    evidence = _collect_evidence(losses, taken_nodes, times)
     measurement = Measurement(LINK, steady, _most_nodes_lost_at_once(losses), evidence)
 
     if losses:
-        reason = _fired_reason(history, losses, injected_nodes, node_count)
+        reason = _fired_reason(history, losses.keys(), taken_nodes, node_count)
         fired_at_s = min(node_losses[0].begin_s for node_losses in losses.values())
         last_end_s = max(loss.end_s for loss in _all_intervals(losses))
         recovered_at_s = last_end_s if last_end_s < times.end_s else None
         return measurement.fired(reason, fired_at_s, recovered_at_s)
 
-    if injected_nodes:
-        names = join_names(injected_nodes)
+    if taken_nodes:
+        names = join_names(taken_nodes)
         return measurement.quiet(f"no node was lost besides {names}, whose loss was injected")
     return measurement.quiet(f"all {node_count} nodes stayed Ready")
 
@@ -111,6 +111,7 @@ def _unexcused_losses(
             if not state.is_lost or state.begin_s < since_s:
                 continue
 
+            # With an excuse until 70 s, a loss from 50 to 90 s counts only from 70 s.
             begin_s = _end_of_excuse_s(planned_losses, node, state.begin_s)
             if begin_s <= state.end_s:
                 losses.setdefault(node, []).append(replace(state, begin_s=begin_s))
@@ -118,7 +119,7 @@ def _unexcused_losses(
 
 
 def _end_of_excuse_s(planned_losses: Sequence[PlannedLoss], node: str, at_s: float) -> float:
-    """Return the first moment from `at_s` on that no fault excuses. The faults must be sorted."""
+    """Return the first moment from `at_s` on that no fault (sorted by time) excuses."""
     for planned in planned_losses:
         if planned.excuses(node, at_s):
             at_s = planned.excused_until_s
@@ -138,7 +139,7 @@ def _most_nodes_lost_at_once(losses: IntervalsByNode) -> float:
 
 
 def _collect_evidence(
-    losses: IntervalsByNode, injected_nodes: list[str], times: RunTimes
+    losses: IntervalsByNode, taken_nodes: list[str], times: RunTimes
 ) -> dict[str, Any]:
     lost_s = sum(loss.end_s - loss.begin_s for loss in _all_intervals(losses))
     evidence = {
@@ -146,8 +147,8 @@ def _collect_evidence(
         "nodes_after_release": _nodes_lost_after(losses, times.from_release_s),
         "not_ready_node_s": round(lost_s, 1),
     }
-    if injected_nodes:
-        evidence["injected_nodes"] = injected_nodes
+    if taken_nodes:
+        evidence["injected_nodes"] = taken_nodes
     return evidence
 
 
@@ -160,16 +161,16 @@ def _nodes_lost_after(intervals: IntervalsByNode, since_s: float) -> list[str]:
 
 
 def _fired_reason(
-    history: History, lost_nodes: Collection[str], injected_nodes: Sequence[str], total: int
+    history: History, lost_nodes: Collection[str], taken_nodes: Sequence[str], total: int
 ) -> str:
     reason = f"{describe_node_count(history, lost_nodes, total)} became not Ready"
 
-    excused = [node for node in injected_nodes if node not in lost_nodes]
+    excused = [node for node in taken_nodes if node not in lost_nodes]
     if excused:
         reason += f" besides {join_names(excused)}, whose loss was injected"
     reason += f": {join_names(list(lost_nodes))}"
 
-    lost_outside_fault = [node for node in injected_nodes if node in lost_nodes]
+    lost_outside_fault = [node for node in taken_nodes if node in lost_nodes]
     if lost_outside_fault:
         reason += (
             f"; the fault excuses {join_names(lost_outside_fault)} only from its start "
@@ -222,12 +223,12 @@ def join_names(nodes: Sequence[str]) -> str:
 
 def _describe_losses(result: LinkResult, _: RunTimes) -> str:
     nodes = result.evidence["nodes"]
-    injected_nodes = result.evidence.get("injected_nodes", ())
+    taken_nodes = result.evidence.get("injected_nodes", ())
 
-    if set(nodes) <= set(injected_nodes):
+    if set(nodes) <= set(taken_nodes):
         verb = "was" if len(nodes) == 1 else "were"
         return f"{pluralize(len(nodes), 'node')} {verb} NotReady outside the time of the fault"
-    if injected_nodes:
+    if taken_nodes:
         return f"{pluralize(len(nodes), 'more node')} became NotReady"
     return f"{pluralize(len(nodes), 'node')} became NotReady"
 

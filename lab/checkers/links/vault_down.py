@@ -1,18 +1,21 @@
-"""Checks link 7 of the cascade: Vault is down.
+"""Checks link 7 of the cascade (`LINK`): Vault is down.
 
 One of Vault's instances is active, and the others stand by. The link *fires* if no instance is
 active, if an instance becomes sealed, or if several logins in a row fail. Otherwise it is *quiet*.
 The first and the last are an *outage*, since a sealed standby alone does not affect the users.
 
-The *silence* is the time since a health check last found an active instance. A *streak* is the
-number of logins that have failed in a row.
+A probe polls the health of each instance. The *silence* is the time since a poll last found an
+active instance. A *gap* is a long time without any poll, after which the silence starts anew:
+
+    poll at   0 s     2 s     4 s     (gap)   20 s    22 s
+    answer    active  sealed  sealed          sealed  sealed
+    silence   0 s     2 s     4 s             0 s     2 s
 """
 
 from collections.abc import Iterator
 from functools import partial
 from http import HTTPStatus
-from itertools import groupby, pairwise
-from typing import Any, NamedTuple
+from typing import Any
 
 from lab.checkers.conditions import (
     Condition,
@@ -52,33 +55,28 @@ NO_ACTIVE_INSTANCE_S = 6
 which waits for Consul's lock delay of 15 s."""
 RECOVERED_SILENCE_S_MAX = NO_ACTIVE_INSTANCE_S * 2 / 3
 """A recovery needs a silence that is clearly below the one that fires."""
-CHECK_GAP_S = NO_ACTIVE_INSTANCE_S
-"""A pause of this length between two checks would fire the link by itself, so it is a gap."""
-FAILED_CHECK_GAP_S = 2 * CHECK_GAP_S
-"""A time-out delays its sample, so a failed check may follow a longer pause."""
+GAP_S_MIN = NO_ACTIVE_INSTANCE_S
+"""This time between two polls is a gap, because it would fire the link by itself."""
+GAP_BEFORE_FAILURE_S_MIN = 2 * GAP_S_MIN
+"""Before a failed poll, a gap must be longer, because a time-out delays the poll's sample."""
 SEALED_S_MIN = 2
 """An instance must be sealed for two samples. Only a restart or Vault itself seals it."""
 FAILED_LOGINS_MIN = 3
 """Logins go to all instances in turn, so one bad instance cannot fail this many in a row."""
 
 
-class _Login(NamedTuple):
-    failures_in_a_row: float
-    period_s: Period  # It lasts until the next login.
-
-
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if no instance is active, an instance becomes sealed, or logins keep failing."""
-    health_checks = history.samples("vault_health_code")
-    silence = _seconds_without_active_instance(health_checks)
+    polls = history.samples("vault_health_code")
+    silence = _measure_silence(polls)
     steady_silence = steady_range(silence, times)
     later_silence = samples_after_steady(silence, times)
-    was_active = ACTIVE_STATUS in steady_values(health_checks, times)
+    was_active = ACTIVE_STATUS in steady_values(polls, times)
     if steady_silence is None or not was_active or not present_values(later_silence):
         reason = "no instance was active in the steady phase, or there are no samples after it"
         return LINK.result("unknown", reason)
 
-    evidence = _collect_evidence(history, times, last_check_s=later_silence[-1].at_s)
+    evidence = _collect_evidence(history, times, last_poll_s=later_silence[-1].at_s)
     result = judge_conditions(
         LINK,
         _failure_conditions(history, times, later_silence),
@@ -89,37 +87,39 @@ def check(history: History, times: RunTimes) -> LinkResult:
         evidence=evidence,
     )
 
+    # The length of the outage matters most to a reader, so it goes before the conditions.
     if result.status == "fired" and evidence["outage_s"]:
         reason = f"{_describe_outage(result, times)}; {result.reason}"
         return result.model_copy(update={"reason": reason})
     return result
 
 
-def _seconds_without_active_instance(health_checks: Series) -> list[Sample]:
-    """Return the silence at each check. It restarts after a gap, in which nothing is known."""
+def _measure_silence(polls: Series) -> list[Sample]:
     silence = []
-    for stretch in _split_at_gaps(health_checks):
-        silence += seconds_since_good_value(stretch, lambda code: code == ACTIVE_STATUS)
+    for unbroken_polls in _split_at_gaps(polls):
+        silence += seconds_since_good_value(unbroken_polls, lambda code: code == ACTIVE_STATUS)
     return silence
 
 
-def _split_at_gaps(health_checks: Series) -> Iterator[Series]:
-    stretch: list[Sample] = []
-    for health in health_checks:
-        if health.reason_code == ReasonCode.PROBE_FAILED:
+def _split_at_gaps(polls: Series) -> Iterator[Series]:
+    unbroken: list[Sample] = []
+    for poll in polls:
+        if poll.reason_code == ReasonCode.PROBE_FAILED:
             continue
 
-        gap_s_min = FAILED_CHECK_GAP_S if health.value is None else CHECK_GAP_S
-        if stretch and health.at_s - stretch[-1].at_s >= gap_s_min:
-            yield stretch
-            stretch = []
-        stretch.append(health)
-    yield stretch
+        gap_s_min = GAP_BEFORE_FAILURE_S_MIN if poll.value is None else GAP_S_MIN
+        if unbroken and poll.at_s - unbroken[-1].at_s >= gap_s_min:
+            yield unbroken
+            unbroken = []
+        unbroken.append(poll)
+    yield unbroken
 
 
 def _failure_conditions(history: History, times: RunTimes, silence: Series) -> list[Condition]:
-    # Vault talks to Consul's servers, and not to the pods' agents. On Raft, it needs neither.
+    # Vault's storage is either Consul or its own Raft, which depends on no earlier link.
     causes = () if history.experiment.vault.storage == "raft" else (CONSUL_LINK,)
+    polls = history.samples("vault_health_code")
+    logins = attempted_samples(history, "vault_login_ms")
 
     no_active_instance = Condition(
         silence,
@@ -127,7 +127,7 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
         recovery_threshold=RECOVERED_SILENCE_S_MAX,
         description="no instance was active for up to {peak} s",
         summary="no Vault instance was active for up to {peak} s",
-        find_onset_s=partial(_active_instance_lost_at_s, history.samples("vault_health_code")),
+        find_onset_s=partial(_active_instance_lost_at_s, polls),
         explained_by=causes,
     )
     sealed_instance = Condition(
@@ -140,69 +140,77 @@ def _failure_conditions(history: History, times: RunTimes, silence: Series) -> l
         explained_by=causes,
     )
     failed_logins = Condition(
-        _later_login_streaks(history, times),
+        _failed_logins_in_a_row(history, times),
         threshold=FAILED_LOGINS_MIN,
         recovery_threshold=0,
         description="up to {peak} logins in a row failed",
         summary="up to {peak} logins to Vault failed in a row",
-        find_onset_s=partial(
-            _first_failed_login_at_s, attempted_samples(history, "vault_login_ms")
-        ),
+        find_onset_s=partial(_logins_began_failing_at_s, logins),
         explained_by=causes,
     )
     return [no_active_instance, sealed_instance, failed_logins]
 
 
 def _later_seal_states(history: History, times: RunTimes) -> list[Sample]:
+    """Return the samples of the instances that were never sealed in the steady phase."""
     states = history.samples("vault_sealed")
     sealed_before = {state.target for state in steady_samples(states, times) if state.value}
     later_states = samples_after_steady(states, times)
     return [state for state in later_states if state.target not in sealed_before]
 
 
-def _later_login_streaks(history: History, times: RunTimes) -> list[Sample]:
+def _failed_logins_in_a_row(history: History, times: RunTimes) -> list[Sample]:
     return samples_after_steady(consecutive_failures(history.samples("vault_login_ms")), times)
 
 
-def _active_instance_lost_at_s(health_checks: Series, firing_sample: Sample) -> float:
+def _active_instance_lost_at_s(polls: Series, firing_sample: Sample) -> float:
     """Return when the silence passed its threshold or, if earlier, the active instance failed."""
-    onsets_s = [passed_age_at_s(firing_sample, NO_ACTIVE_INSTANCE_S)]
-
-    until_s = firing_sample.at_s
-    earlier = [health for health in health_checks if health.at_s < until_s]
-    active = [health for health in earlier if health.value == ACTIVE_STATUS]
-    if active:
-        last_active = active[-1]
-        for health in health_checks:
-            has_failed = health.target == last_active.target and health.value != ACTIVE_STATUS
-            if has_failed and last_active.at_s < health.at_s <= until_s:
-                onsets_s.append(_check_ended_at_s(health))
-    return min(onsets_s)
+    silent_too_long_s = passed_age_at_s(firing_sample, NO_ACTIVE_INSTANCE_S)
+    failed_polls = _failed_polls_of_last_active_instance(polls, until_s=firing_sample.at_s)
+    return min([silent_too_long_s, *map(_poll_ended_at_s, failed_polls)])
 
 
-def _check_ended_at_s(health: Sample) -> float:
-    """Return the end of a check. Only one that outlasted a call of the probe has its own times."""
-    if health.started_s is not None and health.ended_s is not None:
-        return health.ended_s
-    return health.at_s
+def _failed_polls_of_last_active_instance(polls: Series, until_s: float) -> list[Sample]:
+    earlier_polls = [poll for poll in polls if poll.at_s < until_s]
+    active_polls = [poll for poll in earlier_polls if poll.value == ACTIVE_STATUS]
+    if not active_polls:
+        return []
+
+    last_active = active_polls[-1]
+    since_then = [poll for poll in polls if last_active.at_s < poll.at_s <= until_s]
+    of_instance = [poll for poll in since_then if poll.target == last_active.target]
+    return [poll for poll in of_instance if poll.value != ACTIVE_STATUS]
 
 
-def _first_failed_login_at_s(logins: Series, firing_sample: Sample) -> float:
-    earlier = [login for login in logins if login.at_s <= firing_sample.at_s]
-    failed = [login for login in earlier if login.value is None]
+def _poll_ended_at_s(poll: Sample) -> float:
+    # Only a poll that outlasted a round of the probe records its own start and end.
+    if poll.started_s is not None and poll.ended_s is not None:
+        return poll.ended_s
+    return poll.at_s
 
-    # One call of the probe can collect many logins, which have the same time and all count.
-    simultaneous = sum(login.at_s == firing_sample.at_s for login in failed)
-    last_failed = failed[-max(FAILED_LOGINS_MIN, simultaneous) :]
-    return min(turned_bad_at_s(login) for login in last_failed)
+
+def _logins_began_failing_at_s(logins: Series, firing_sample: Sample) -> float:
+    """Return the earliest onset among the failed logins that fired the link.
+
+    These are the latest three. If one round of the probe collected more, say five failures with the
+    same time, they are all five.
+    """
+    firing_s = firing_sample.at_s
+    earlier = [login for login in logins if login.at_s <= firing_s]
+    failures = [login for login in earlier if login.value is None]
+    simultaneous = [login for login in failures if login.at_s == firing_s]
+
+    firing_count = max(FAILED_LOGINS_MIN, len(simultaneous))
+    return min(turned_bad_at_s(login) for login in failures[-firing_count:])
 
 
 def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
     """Return the periods in which no instance was active, or logins kept failing.
 
-    Interruptions below the link's thresholds do not count.
+    The link's conditions only tell when trouble began and ended. This applies the same two
+    thresholds to find each single outage, for the total downtime.
     """
-    silence = _seconds_without_active_instance(history.samples("vault_health_code"))
+    silence = _measure_silence(history.samples("vault_health_code"))
     periods = [
         (at_s - silence_s, at_s)
         for at_s, silence_s in timed_values(samples_after_steady(silence, times))
@@ -219,24 +227,26 @@ def outage_periods_s(history: History, times: RunTimes) -> list[Period]:
 
 
 def _failed_login_periods(history: History, times: RunTimes) -> list[Period]:
-    """Return the time from each login of a long enough streak until the next login."""
-    counts = timed_values(_later_login_streaks(history, times))
-    logins = [
-        _Login(failures, period_s=(at_s, next_s))
-        for (at_s, failures), (next_s, _) in pairwise([*counts, (times.end_s, 0)])
-    ]
+    """Return the time from each failed login to the next login, if enough failed in a row."""
+    counts = timed_values(_failed_logins_in_a_row(history, times))
+    next_logins_s = [at_s for at_s, _ in counts[1:]] + [times.end_s]
 
-    periods_s = []
-    for _, group in groupby(logins, key=lambda login: login.failures_in_a_row > 0):
-        streak = list(group)
-        if streak[-1].failures_in_a_row >= FAILED_LOGINS_MIN:
-            periods_s += [login.period_s for login in streak]
+    periods_s: list[Period] = []
+    unconfirmed_s: list[Period] = []
+    for (at_s, failures_in_a_row), next_s in zip(counts, next_logins_s, strict=False):
+        if failures_in_a_row == 0:
+            unconfirmed_s = []
+        elif failures_in_a_row < FAILED_LOGINS_MIN:
+            unconfirmed_s.append((at_s, next_s))
+        else:
+            periods_s += [*unconfirmed_s, (at_s, next_s)]
+            unconfirmed_s = []
 
     # Nothing is known about a long time without logins.
     return [period_s for period_s in periods_s if length_s(period_s) <= UNSEEN_S_MAX]
 
 
-def _collect_evidence(history: History, times: RunTimes, last_check_s: float) -> dict[str, Any]:
+def _collect_evidence(history: History, times: RunTimes, last_poll_s: float) -> dict[str, Any]:
     leaders = samples_after_steady(history.samples("vault_leader"), times)
     logins = attempted_samples(history, "vault_login_ms")
     later_logins = samples_after_steady(logins, times)
@@ -251,7 +261,7 @@ def _collect_evidence(history: History, times: RunTimes, last_check_s: float) ->
         "logins_failed_after": sum(login.value is None for login in later_logins),
         "outage_s": float(round(sum(end_s - begin_s for begin_s, end_s in outages), 1)),
     }
-    if any(end_s >= last_check_s for _, end_s in outages):
+    if any(end_s >= last_poll_s for _, end_s in outages):
         evidence["down_at_end"] = True
     return evidence
 
@@ -270,9 +280,9 @@ def _describe_outage(result: LinkResult, times: RunTimes) -> str:
     return f"Vault had no active instance for {length}"
 
 
-def _is_failed_check(health: Event, result: LinkResult) -> bool:
-    status = health["value"] or 0
-    return is_unanswered(health, result) or status >= HTTPStatus.INTERNAL_SERVER_ERROR
+def _is_failed_poll(poll: Event, result: LinkResult) -> bool:
+    status = poll["value"] or 0
+    return is_unanswered(poll, result) or status >= HTTPStatus.INTERNAL_SERVER_ERROR
 
 
 LINK = Link(
@@ -282,12 +292,12 @@ LINK = Link(
     measure="seconds since a Vault instance was last active",
     unit="s",
     # Vault loses its lock if Consul is slow, or marks the member with Vault's session as failed.
-    # These causes set the allowed order of the links. The conditions name the one to report.
+    # So all three links may come first, although the report names only Consul as the cause.
     causes=(STARVATION_LINK, GOSSIP_LINK, CONSUL_LINK),
     needs_probe_for="vault_health_code",
     sources=("vault_health_code", "vault_login_ms"),
     shown_if={
-        "vault_health_code": _is_failed_check,
+        "vault_health_code": _is_failed_poll,
         "vault_sealed": lambda state, _: state["value"] == 1,
         "vault_login_ms": is_unanswered,
     },
