@@ -57,9 +57,8 @@ class LabConsole:
         self._error_console = Console(stderr=True, highlight=False, soft_wrap=True)
 
         self._spinners = Spinners()
-        self._steps_lock = threading.Lock()  # guards the next two attributes
+        self._steps_lock = threading.Lock()  # guards the next attribute
         self._running_steps: list[ConsoleStep] = []  # of all threads, oldest first
-        self._stop_status_lines = threading.Event()
 
     def line(self, *texts: str) -> None:
         for text in map(escape_control_characters, texts):
@@ -117,28 +116,25 @@ class LabConsole:
             self._finish_step(step, succeeded=succeeded)
 
     def _begin_step(self, step: ConsoleStep) -> None:
-        """Register a step. Without a terminal, the first step starts the status lines."""
         with self._steps_lock:
-            if not self._running_steps and not self.rich.is_interactive:
-                stop = threading.Event()
-                threading.Thread(target=self._print_status_lines, args=(stop,), daemon=True).start()
-                self._stop_status_lines = stop
             self._running_steps.append(step)
+        if not self.rich.is_interactive:
+            threading.Thread(target=self._print_status_lines, args=(step,), daemon=True).start()
 
-    def _print_status_lines(self, stop: threading.Event) -> None:
-        while not stop.wait(STATUS_INTERVAL_S):
+    def _print_status_lines(self, step: ConsoleStep) -> None:
+        """Print a line at each interval since the step began, if no older step is running."""
+        while not step.ended.wait(STATUS_INTERVAL_S):
             with self._steps_lock:
                 steps = self._running_steps.copy()
-            if steps:  # The last step may have ended since the wait.
-                self.text(format_status_line(oldest=steps[0], newest=steps[-1]), hang=4)
+            if steps and steps[0] is step:
+                self.text(format_status_line(oldest=step, newest=steps[-1]), hang=4)
 
     def _finish_step(self, step: ConsoleStep, *, succeeded: bool) -> None:
         """Unregister a step, log its outcome, and print the outcome if the user needs it."""
+        step.ended.set()
         with self._steps_lock:
             is_oldest = step is self._running_steps[0]
             self._running_steps.remove(step)
-            if not self._running_steps:
-                self._stop_status_lines.set()
 
         result = step.exact_result(succeeded=succeeded)
         log.info("%s: %s", "done" if succeeded else "FAILED", result.text)

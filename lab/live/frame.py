@@ -259,7 +259,7 @@ def describe_open_fault(fault: OpenFault, state: RunState) -> list[str]:
     if fault.heal_at_s is None:
         return [status]
 
-    watchdog = f"watchdog at {_signed_seconds(fault.heal_at_s + WATCHDOG_GRACE_S, state)} s"
+    watchdog = f"watchdog at {fault.heal_at_s + WATCHDOG_GRACE_S - state.clock.zero_s:+.0f} s"
     remaining_s = fault.heal_at_s - state.at_s
     if remaining_s > 0:
         return [status, f"heals in {_format_duration(remaining_s)} ({watchdog})"]

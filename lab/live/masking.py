@@ -7,6 +7,7 @@ from itertools import pairwise
 _DESTINATION_LOGIN = re.compile(
     r"""
     ^(?P<before_login>
+        (?:--destination=)?
         (?:[\w-]+=)?    # the kind of destination, such as "loki="
         (?:\w+://)?     # the scheme
     )
@@ -21,6 +22,7 @@ _URL_PASSWORD = re.compile(
     """,
     re.VERBOSE,
 )
+_SET_VALUE = re.compile(r"^(?P<key>(?:--set=)?[^=]*=).*", re.DOTALL)
 
 
 def mask_secrets(arguments: Sequence[str]) -> list[str]:
@@ -36,17 +38,15 @@ def mask_secrets(arguments: Sequence[str]) -> list[str]:
 
 def _mask_argument(argument: str, previous: str) -> str:
     """Mask one argument. An option's value follows either an "=" or the `previous` argument."""
-    match argument.split("=", maxsplit=1):
-        case ["--destination", value]:
-            return f"--destination={_mask_destination(value)}"
-        case ["--set", value]:
-            return f"--set={_mask_assignment(value)}" if "=" in value else "--set=***"
+    if previous == "--destination" or argument.startswith("--destination="):
+        argument = _mask_destination(argument)
 
-    if previous == "--destination":
-        return _mask_destination(argument)
-    if previous == "--set":
-        return _mask_assignment(argument)
-    return _mask_url_password(argument)
+    # A URL's password goes first, so that an "=" in it is not taken for the end of a key.
+    argument = _URL_PASSWORD.sub(r"\g<before_password>***@", argument)
+
+    if previous == "--set" or argument.startswith("--set="):
+        argument = _SET_VALUE.sub(r"\g<key>***", argument)
+    return argument
 
 
 def _mask_destination(destination: str) -> str:
@@ -54,13 +54,3 @@ def _mask_destination(destination: str) -> str:
     without_login = _DESTINATION_LOGIN.sub(r"\g<before_login>***@", destination)
     address, question_mark, _query = without_login.partition("?")
     return f"{address}?***" if question_mark else address
-
-
-def _mask_assignment(assignment: str) -> str:
-    # A URL's password goes first, so that an "=" in it is not taken for the end of the key.
-    key, equals_sign, _value = _mask_url_password(assignment).partition("=")
-    return f"{key}=***" if equals_sign else key
-
-
-def _mask_url_password(text: str) -> str:
-    return _URL_PASSWORD.sub(r"\g<before_password>***@", text)

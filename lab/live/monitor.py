@@ -126,11 +126,8 @@ class MonitorProcess:
 
     def _read_link_updates(self, on_change: LinksCallback) -> None:
         for line in self._child.output:
-            try:
-                links = [LinkStatus(**fields) for fields in json.loads(line)]
-            except (ValueError, TypeError):  # A killed monitor may leave half a line.
-                continue
-            on_change(links)
+            with suppress(ValueError, TypeError):  # A killed monitor may leave half a line.
+                on_change([LinkStatus(**fields) for fields in json.loads(line)])
 
 
 class _PageServer:

@@ -29,6 +29,7 @@ from urllib.parse import parse_qsl, urlsplit
 from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite
 from lab.checkers.result import LinkResult
+from lab.core.errors import LabError
 from lab.core.paths import STATE
 from lab.history.history import Event
 from lab.history.tail import HistoryTail
@@ -54,10 +55,7 @@ def main(arguments: Sequence[str]) -> None:
 
     # The pipe is unbuffered, because `select` cannot see a line that is already in a buffer.
     with FileIO(sys.stdin.fileno()) as from_parent:
-        first_line = from_parent.readline()
-        if not first_line:  # The parent has exited without starting a run.
-            return
-        request = json.loads(first_line)
+        request = json.loads(from_parent.readline())
         monitor.attach_run(Path(request["folder"]), request["renderer"])
 
         monitor.judge_until_next_message(from_parent)
@@ -92,13 +90,13 @@ class _Monitor:
         threading.Thread(target=serve_forever, daemon=True).start()
 
     def attach_run(self, folder: Path, renderer_name: str | None) -> None:
+        self._run.render = resolve_name(renderer_name) if renderer_name else None
         self._run_folder = folder
         if self._server:
             self._buttons.attach_run(folder, self._server.address)
 
-        with self._run.lock:  # No request may see the events without their renderer.
-            self._run.render = resolve_name(renderer_name) if renderer_name else None
-            self._history = HistoryTail.for_run(folder)
+        # The history comes last, so that no request sees the events without their renderer.
+        self._history = HistoryTail.for_run(folder)
 
     def judge_until_next_message(self, from_parent: FileIO) -> None:
         """Judge new events until the parent sends something, or closes the pipe."""
@@ -156,4 +154,7 @@ def _redirect_stdout_to_devnull() -> None:
 
 
 if __name__ == "__main__":
-    main(sys.argv[1:])
+    try:
+        main(sys.argv[1:])
+    except (LabError, OSError, ValueError):  # An input that ends before any run is invalid JSON.
+        sys.exit(1)

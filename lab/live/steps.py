@@ -8,7 +8,7 @@
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from rich.console import Console
 from rich.progress import Progress, SpinnerColumn, TextColumn
@@ -73,6 +73,7 @@ class ConsoleStep:
     allowed_s: float | None  # a time limit to show, which is not enforced here
     started_s: float
     detail: str = ""
+    ended: threading.Event = field(default_factory=threading.Event)
 
     def set_detail(self, text: str) -> None:
         self.detail = text

@@ -20,7 +20,6 @@ ReadyChanges = Sequence[tuple[float, str]]
 _EPSILON = 1e-6
 """This is taken off a span's end, so that an end on a boundary does not touch the next column."""
 
-_DURATION_S_MIN = 1e-6
 _SEVERITY_BY_CONDITION = {"True": 0, "Unknown": 1, "False": 2}
 _BLANK = Fragment(" ")
 
@@ -63,13 +62,9 @@ class TimeScale:
     now_s: float
     columns: int
 
-    @property
-    def duration_s(self) -> float:
-        return max(self.end_s - self.begin_s, _DURATION_S_MIN)  # It is used as a divisor.
-
     def column_at(self, at_s: float) -> int:
         """Return the column of a moment. A moment outside the scale gets the nearest column."""
-        share = (at_s - self.begin_s) / self.duration_s
+        share = (at_s - self.begin_s) / max(self.end_s - self.begin_s, 1e-9)
         return _clamp(int(share * self.columns), self.columns - 1)
 
     def columns_between(self, begin_s: float, end_s: float) -> range:
@@ -182,7 +177,7 @@ def _worst_by_column(
     With 10 s in each column, `{0: 3, 5: 8, 20: 1}` and `max` give `{0: 8, 2: 1}`. Each value lasts
     one second, which in a short run covers several columns.
     """
-    columns_per_s = scale.columns / scale.duration_s
+    columns_per_s = scale.columns / max(scale.end_s - scale.begin_s, 1e-6)
     worst_values: dict[int, float] = {}
 
     # Unlike `columns_between`, this skips seconds outside the scale. It is also faster, which

@@ -49,7 +49,7 @@ def follow_run(
             new_events = history.read_new_events()
             feed.forward(new_events)
 
-            if feed.has_run_ended:
+            if tracker.state.ended:
                 return f"the run has ended: {run}"
             if not was_alive and not new_events:
                 return _describe_killed_run(tracker.state)
@@ -123,19 +123,17 @@ class _JudgingFeed:
         self._events: list[Event] = []
         self._judged_event_count = 0
         self._next_judging_s = clock.now_s()
-        self.has_run_ended = False
 
     def forward(self, new_events: Sequence[Event]) -> None:
-        """Show the new events. Judge the links if that is due, or if the run has ended."""
+        """Show the new events. Judge the links if that is due, or if one of them ends the run."""
         for event in new_events:
             self._output.observe(event)
-            if event.kind == "end":
-                self.has_run_ended = True
         self._events += new_events
 
         is_due = self._clock.now_s() >= self._next_judging_s
+        ends_run = any(event.kind == "end" for event in new_events)
         has_unjudged_events = len(self._events) > self._judged_event_count
-        if has_unjudged_events and (is_due or self.has_run_ended):
+        if has_unjudged_events and (is_due or ends_run):
             self._judge()
 
     def _judge(self) -> None:

@@ -10,6 +10,7 @@ from lab.history.history import Event
 from lab.live.frame import Canvas, describe_open_fault, lay_out_frame
 from lab.live.strips import ASCII_GLYPHS, UNICODE_GLYPHS
 from lab.report.run.state import LinkStatus, OpenFault, RunState
+from lab.runner.injector import WATCHDOG_GRACE_S
 
 KEYS = "p: pause, a: abort, ?: help"
 ALL = [LinkStatus(link, f"title of {link}", "fired", 100.0 + link, None) for link in LINKS]
@@ -201,3 +202,8 @@ def test_a_narrow_frame_does_not_show_failed_members_as_alive():
     state = RunState(values={("members_failed", "pool"): 9})
     frame = lay_out_frame(state, Canvas(39, 22, UNICODE_GLYPHS))
     assert "members ?" in ["".join(text for text, _ in line) for line in frame]
+
+
+def test_a_watchdog_just_before_zero_keeps_its_sign():
+    fault = OpenFault("kill-pod", "injected", heal_at_s=-WATCHDOG_GRACE_S - 0.2)
+    assert describe_open_fault(fault, RunState())[1].endswith("(watchdog at -0 s)")

@@ -3,6 +3,8 @@
 import http.client
 import json
 import queue
+import subprocess
+import sys
 from contextlib import closing
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -110,3 +112,10 @@ def test_run_goes_on_without_a_free_port(monkeypatch: pytest.MonkeyPatch) -> Non
     monkeypatch.setattr("lab.live.monitor.listen", refuse)
     with serve_live_page() as address:
         assert address is None
+
+
+@pytest.mark.slow
+def test_monitor_fails_without_a_traceback_if_no_run_starts() -> None:
+    command = [sys.executable, "-m", "lab.live.monitor_child"]
+    child = subprocess.run(command, input=b"", capture_output=True, timeout=120, check=False)
+    assert (child.returncode, child.stderr) == (1, b"")
