@@ -16,7 +16,7 @@ from lab.adapters.child_process import ChildProcess
 from lab.adapters.shell import read_log_tail
 from lab.experiments.model import Workload
 from lab.workload.request_rows import RowCollector
-from lab.workload.settings import LoadSettings, StartClock, backlog_environment, locust_environment
+from lab.workload.settings import LoadSettings, backlog_environment, locust_environment
 from lab.workload.stopping import DRAIN_TIMEOUT_S, KILL_GRACE_S, STOP_SENDING
 
 APP_URLS = {"pods": "http://app:8080", "balancer": "http://balancer-external:8080"}
@@ -85,7 +85,8 @@ class LoadInPods:
     def start_backlog(self, lines: int, duration_s: float) -> None:
         """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = ["loadtests/backlog.py", self._settings.app_url]
-        variables = backlog_environment(self._settings, lines, duration_s, StartClock.UNIX)
+        variables = backlog_environment(self._settings, lines, duration_s)
+        _mark_start_as_unix_time(variables)
         first_pod = next(iter(self._list_pods()))
         self._backlog_writer = self._start_program(first_pod, argv, variables)
 
@@ -121,10 +122,11 @@ class LoadInPods:
         self, profile: str, duration_s: float, address_by_pod: Mapping[str, str], master_pod: str
     ) -> None:
         argv = [f"loadtests/{profile}.py", self._settings.app_url]
-        variables = locust_environment(self._settings, duration_s, StartClock.UNIX)
+        variables = locust_environment(self._settings, duration_s)
         variables["LOAD_CSV"] = "-"  # This is standard output. A pod cannot reach the run's file.
         variables["LOAD_MASTER"] = address_by_pod[master_pod]
         variables["LOAD_WORKERS"] = str(len(address_by_pod))
+        _mark_start_as_unix_time(variables)
 
         self._master = self._start_program(master_pod, argv, {**variables, "LOAD_ROLE": "master"})
         for pod in address_by_pod:
@@ -165,6 +167,11 @@ class LoadInPods:
         if self._master:
             _stop_programs([self._master])
             self._master = None
+
+
+def _mark_start_as_unix_time(variables: dict[str, str]) -> None:
+    # A pod on another machine does not share the lab's monotonic clock.
+    variables["LOAD_ZERO_EPOCH_S"] = variables.pop("LOAD_ZERO_S")
 
 
 def _stop_programs(programs: Sequence[ChildProcess]) -> None:

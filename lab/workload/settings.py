@@ -5,7 +5,6 @@ The docstring of loadtests/shared.py lists these variables.
 
 import os
 from dataclasses import dataclass
-from enum import Enum
 from pathlib import Path
 
 from lab.core.endpoints import DEFAULT_ENDPOINTS, HOST, Endpoints
@@ -16,13 +15,6 @@ REQUESTS_FILE = REQUESTS_FILES[0]
 """A new run records its requests in this file. Only runs of older versions have other names."""
 
 
-class StartClock(Enum):
-    """Names the clock on which the start of a run was read. The value is the variable for it."""
-
-    MONOTONIC = "LOAD_ZERO_S"
-    UNIX = "LOAD_ZERO_EPOCH_S"  # A pod on another machine does not share the monotonic clock.
-
-
 @dataclass(frozen=True, slots=True)
 class LoadSettings:
     """Defines what the load generator requests, how often, and where it records the results.
@@ -31,7 +23,7 @@ class LoadSettings:
         requests_file: gets a CSV row for each request of a user.
         requests_per_s: the users' requests to all pods of the app together.
         flood_lines_per_s: the log lines that the profile "flood" makes all pods write together.
-        run_start_s: the start of the run on a `StartClock`. The time in a row counts from here.
+        run_start_s: the start of the run on the monotonic clock. A row's time counts from here.
         app_url: the app, or the load balancer in front of it.
         lines_per_request: the log lines that one request of the flood asks for. More would load
             the pods unevenly, and fewer would cost more CPU.
@@ -81,9 +73,7 @@ class LoadSettings:
         return self.requests_file.with_name("locust.log")
 
 
-def locust_environment(
-    settings: LoadSettings, duration_s: float, clock: StartClock = StartClock.MONOTONIC
-) -> dict[str, str]:
+def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, str]:
     """Return the environment variables of a Locust that sends the users' requests."""
     variables = {
         "LOAD_CSV": str(settings.requests_file),
@@ -91,7 +81,7 @@ def locust_environment(
         "LOAD_LINES": f"{settings.flood_lines_per_s:g}",
         "LOAD_LINES_EACH": str(settings.lines_per_request),
         "LOAD_DURATION_S": f"{duration_s:g}",
-        clock.value: f"{settings.run_start_s:.6f}",
+        "LOAD_ZERO_S": f"{settings.run_start_s:.6f}",
         "PYTHONDONTWRITEBYTECODE": "1",
     }
     if settings.further_app_urls:
@@ -99,11 +89,9 @@ def locust_environment(
     return variables
 
 
-def backlog_environment(
-    settings: LoadSettings, lines: int, duration_s: float, clock: StartClock = StartClock.MONOTONIC
-) -> dict[str, str]:
+def backlog_environment(settings: LoadSettings, lines: int, duration_s: float) -> dict[str, str]:
     """Return the environment variables of a Locust that makes the app log `lines` extra lines."""
-    variables = locust_environment(settings, duration_s, clock)
+    variables = locust_environment(settings, duration_s)
     variables["LOAD_CSV"] = os.devnull  # These are not the users' requests, so none is recorded.
     variables["LOAD_BACKLOG_LINES"] = str(lines)
     return variables
