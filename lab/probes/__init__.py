@@ -1,4 +1,4 @@
-"""Measures the platform during a run, without changing it.
+"""Measures the platform during a run.
 
 A *probe* is asked for readings at a fixed interval. A *watch* runs in its own thread, emits events,
 and often keeps a cache that probes read. Most of them serve one *link*, which is a numbered step of
