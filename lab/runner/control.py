@@ -147,15 +147,14 @@ def send_command(command: OperatorCommand, state_folder: Path, clock: Clock) -> 
 
 
 def _await_reply(reply_file: Path, clock: Clock) -> _Reply:
-    """Return the reply. Raise `OSError` if the time is up or the run has removed the folder."""
+    """Return the reply. Raise `OSError` if none came in time, or the run removed the folder."""
 
     def why_still_waiting() -> str | None:
         if reply_file.parent.is_dir() and not reply_file.exists():
             return "no reply"
         return None
 
-    if problem := poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S):
-        raise TimeoutError(problem)
+    poll(clock, why_still_waiting, REPLY_TIMEOUT_S, POLL_INTERVAL_S)
     reply: _Reply = json.loads(reply_file.read_text(encoding="utf-8"))
     return reply
 
