@@ -295,13 +295,11 @@ class Handlers:
 
     @command()
     def kill_pods(self, nodes: Sequence[str]) -> None:
-        """Kill every process of every pod in these nodes."""
         in_pods = processes.find_in_pods(self._cgroup_markers(nodes))
         processes.send_signal(in_pods, signal.SIGKILL)
 
     @command(on_existing=True)
     def kill_pod(self, node: str, uid: str) -> None:
-        """Kill every process of one of the lab's pods."""
         in_pods = processes.find_in_pods(self._cgroup_markers([node]))
         targets = [process for process in in_pods if process.pod == uid]
         processes.send_signal(targets, signal.SIGKILL)

@@ -29,7 +29,7 @@ from .protocol import COMMAND_KEY
 AGENT_PORT = int(os.environ.get("PORT", "7000"))
 COMMAND_SOCKET_PATH = os.environ.get("SOCKET", "/tmp/commands")
 LINE_BYTES_MAX = 32 * 1024 * 1024
-"""The largest reply holds the counters of a node's pods, at 22 kB each."""
+"""A reply is one line, and one with a container's log exceeds asyncio's default of 64 KiB."""
 HEARTBEAT_INTERVAL_S = 2.0
 HANDSHAKE_TIMEOUT_S = 10.0
 """An agent sends its handshake as soon as it is connected."""

@@ -34,7 +34,7 @@ PAGE_ADDRESS_FILE = "page-address"
 """The live page's server stores its address here, with the secret that unlocks the buttons."""
 
 REPLY_TIMEOUT_S = 60.0
-"""The runner answers within a second, unless it is waiting up to 35 s for a fault's effect."""
+"""The runner answers within a second, unless it is busy, as with an undo of up to 30 s."""
 
 POLL_INTERVAL_S = 0.1
 
@@ -78,7 +78,6 @@ class ControlServer:
             raise Aborted(f"create {self._folder}", cause, "free disk space") from error
 
     def accept_commands(self) -> None:
-        """Tell the clients that commands are answered from now on."""
         (self._folder / _READY_FILE).touch()
 
     def answer(self, execute: Callable[[OperatorCommand], str]) -> None:

@@ -51,8 +51,6 @@ class HealFailure:
 
 @dataclass(frozen=True, slots=True)
 class _Undo:
-    """Holds the functions that heal an entry, and that check whether it is healed."""
-
     heal: Callable[[], None]
     is_active: Callable[[], bool]
     is_slow: bool = False  # The heal gets `SHIPPER_TEST_HEAL_TIMEOUT_S`.
