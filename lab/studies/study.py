@@ -55,6 +55,9 @@ class PlanRecord:
     def read(cls, file: Path) -> Self:
         content = json.loads(file.read_text(encoding="utf-8"))
         arguments = {"world": "kind", "arms": [], **content}  # Format 1 may lack these two.
+        for key in ("experiments", "inputs"):
+            if not isinstance(content.get(key, {}), dict):
+                raise TypeError(f"{key} is not a mapping")
         return cls(arguments, content.get("experiments"), content.get("inputs"))
 
     def write_if_changed(self, file: Path) -> None:
@@ -120,21 +123,25 @@ class Study:
         Raises:
             Refused: the folder has another study, an input has changed, or the folder is unusable.
         """
+        file = self.folder / PLAN_FILE
         try:
             inputs = input_digests(self.experiments.values(), simulated=self.plan.is_simulated)
             inputs |= more_inputs or {}
             self._refuse_foreign_folder()
 
             # A study without a finished run may still be changed.
-            earlier = self._read_unchanged_record(inputs) if self.has_finished_runs() else None
-            if earlier and earlier.inputs:
-                inputs = {**earlier.inputs, **inputs}
+            earlier = PlanRecord.read(file) if self.has_finished_runs() else None
+            if earlier:
+                self._refuse_changes(earlier, inputs)
+                inputs = {**(earlier.inputs or {}), **inputs}
             if not dry_run:
                 record = PlanRecord(self._dump_arguments(), self._dump_experiments(), inputs)
-                record.write_if_changed(self.folder / PLAN_FILE)
+                record.write_if_changed(file)
         except OSError as error:
             advice = "choose a folder that you can write to with --out"
             raise self._cannot_store(str(error), advice) from error
+        except DAMAGED_RECORD_ERRORS as error:
+            raise self._cannot_continue(f"{file} cannot be read: {error}") from error
         return earlier
 
     def _refuse_foreign_folder(self) -> None:
@@ -142,15 +149,6 @@ class Study:
         if not has_plan and self.folder.is_dir() and any(self.folder.iterdir()):
             cause = f"the folder is not empty and contains no {self.kind}"
             raise self._cannot_store(cause, ANOTHER_FOLDER_HINT)
-
-    def _read_unchanged_record(self, inputs: Mapping[str, str]) -> PlanRecord:
-        file = self.folder / PLAN_FILE
-        try:
-            stored = PlanRecord.read(file)
-            self._refuse_changes(stored, inputs)
-        except DAMAGED_RECORD_ERRORS as error:
-            raise self._cannot_continue(f"{file} cannot be read: {error}") from error
-        return stored
 
     def _refuse_changes(self, stored: PlanRecord, inputs: Mapping[str, str]) -> None:
         if changes := _changed_arguments(stored, self._dump_arguments()):

@@ -40,8 +40,8 @@ PRECISION_FACTOR = 1.26
 
 LIKELY_QUANTILES = (0.1, 0.9)
 """The candidates between these quantiles are *likely*. They have 80 % of the weight."""
-WEIGHT_SHARE_OUTSIDE = 0.8
-"""An estimate also converges when this share of the weight lies on one side of the range."""
+OUTSIDE_QUANTILES = (0.2, 0.8)
+"""An estimate also converges when 80 % of the weight lies on one side of the range."""
 
 Outcomes = Sequence[tuple[float, bool]]
 """The value of each run and whether it did harm, such as `[(95, False), (170, True)]`."""
@@ -176,9 +176,8 @@ def runs_needed(axis: SearchAxis, edge: float, hint: float | None = None) -> int
 
 
 def _is_outside_range(axis: SearchAxis, weights: dict[int, float]) -> bool:
-    is_before = _step_at_quantile(weights, WEIGHT_SHARE_OUTSIDE) < 0
-    is_beyond = _step_at_quantile(weights, 1 - WEIGHT_SHARE_OUTSIDE) > axis.steps
-    return is_before or is_beyond
+    low, high = (_step_at_quantile(weights, share) for share in OUTSIDE_QUANTILES)
+    return high < 0 or low > axis.steps
 
 
 def _weigh_candidates(axis: SearchAxis, outcomes: Outcomes, hint: float | None) -> dict[int, float]:

@@ -165,9 +165,11 @@ class ContainerSearch:
 
     def _conclusive_runs_of(self, arm: Variant) -> list[Path]:
         """Return the folders of the arm's conclusive runs, newest first."""
-        names = sorted(self._started_runs_of(arm), key=run_number, reverse=True)
-        folders = [self.study.folder / name for name in names]
-        return list(filter(has_conclusive_run, folders))
+        conclusive = filter(has_conclusive_run, self.study.folder.glob(RUN_NAME_GLOB))
+        folders = sorted(conclusive, key=lambda folder: run_number(folder.name), reverse=True)
+        return [
+            folder for folder in folders if is_run_of(arm, folder.name, self._read_value(folder))
+        ]
 
     def _read_unfinished_attempts(self, arm: Variant) -> list[SearchAttempt]:
         unfinished = []

@@ -63,11 +63,9 @@ class _YScale:
 
     def height(self, value: float) -> float:
         """Return 0 for `bottom`, and 1 for `top`."""
-        if self.top == self.bottom:
-            return 0.0
         if self.is_logarithmic:
             return math.log(value / self.bottom) / math.log(self.top / self.bottom)
-        return (value - self.bottom) / (self.top - self.bottom)
+        return (value - self.bottom) / (self.top - self.bottom or 1)
 
 
 class _PlotDot(NamedTuple):

@@ -214,6 +214,15 @@ def test_an_interrupted_search_continues_also_with_another_range(search):
     assert (search.arm["limit_edge"]["kept"], search.arm["limit_edge"]["broken"]) == (340, 360)
 
 
+def test_a_damaged_file_of_an_aborted_attempt_does_not_prevent_the_next_run(search):
+    search.backends.fails_at = 3
+    search()
+    Path("here/03-250/experiment.json").write_text("{")
+
+    search()
+    assert search.values[:4] == [158, 397, 250, 250]
+
+
 @pytest.mark.parametrize(("at_least", "code"), [(300, 0), (340, 0), (360, 1)])
 def test_at_least_asks_whether_the_limits_are_kept(search, at_least, code):
     assert search("--at-least", str(at_least)) == code

@@ -494,6 +494,25 @@ def test_a_damaged_plan_is_refused(backends: FakeBackends, lab: Lab, text: str) 
     assert lab(*CASCADE).code == 2
 
 
+@pytest.mark.parametrize("field", ["experiments", "inputs"])
+@pytest.mark.parametrize("value", [None, [], ["x"]])
+def test_a_plan_with_a_damaged_field_is_refused(backends, lab, field, value):
+    lab(*CASCADE)
+    plan = Path("here/sweep.json")
+    plan.write_text(json.dumps(json.loads(plan.read_text()) | {field: value}))
+
+    answer = lab(*CASCADE)
+    assert answer.code == 2
+    assert "sweep.json cannot be read" in answer.text
+
+
+def test_a_damaged_input_is_refused(backends, lab, monkeypatch):
+    monkeypatch.setattr("lab.studies.study.input_digests", lambda *_, **__: json.loads("{"))
+    answer = lab(*CASCADE)
+    assert answer.code == 2
+    assert "cannot be read" in answer.text
+
+
 def test_a_tilde_is_the_home_folder(
     backends: FakeBackends, lab: Lab, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
