@@ -107,7 +107,6 @@ class RunRequest:
             LabError: a run was refused, aborted or not healed.
         """
         if self.fix is None:
-            self._announce_duration(console)
             run = self._run(self.experiment, out, console)
         elif self.runs_on is RunsOn.KIND:
             run = self._test_fix_on_kind(self.fix, out, console)
@@ -142,12 +141,10 @@ class RunRequest:
                 console.text(_describe_planned_control(self.fix, out))
         dispatch.print_plan(self.experiment, console, self.target)
 
-    def _announce_duration(self, console: LabConsole) -> None:
-        if self.runs_on is not RunsOn.SIMULATOR:
-            on_kind = self.runs_on is RunsOn.KIND
-            console.text(describe_run_duration(self.experiment, on_kind=on_kind))
-
     def _run(self, experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
+        if self.runs_on is not RunsOn.SIMULATOR:
+            console.text(describe_run_duration(experiment, on_kind=self.runs_on is RunsOn.KIND))
+
         world = "sim" if self.runs_on is RunsOn.SIMULATOR else "kind"  # "kind" means containers.
         return dispatch.run_experiment(experiment, world, out, self.command, console, self.target)
 
@@ -174,7 +171,6 @@ class RunRequest:
     def _test_fix_without_control(
         self, fix: FixTest, out: Path | None, console: LabConsole
     ) -> JudgedRun:
-        self._announce_duration(console)
         run = self._run(run_in_full(fix.fixed), out, console)
         run.add_fix_effect(fix.effect(unfixed=[]))
         return run

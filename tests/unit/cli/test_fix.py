@@ -25,7 +25,7 @@ from lab.studies.control import extend_to_outlast, find_control
 from lab.studies.fix import FixTest, arms_with_fixes
 from tests.support import histories
 from tests.support.command_line import SET_SHORT
-from tests.unit.cli.fake_backends import HELD, LOST, unknown
+from tests.unit.cli.fake_backends import HELD, LOST, STAGING, unknown
 
 STEADY_FOR_ALL_LINKS = ("--set", "steady_s=20")
 
@@ -53,7 +53,8 @@ def runs(monkeypatch):
 
     def run(experiment, _world, out, *_, sizing_to_follow=None, has_next_run=False):
         caps_of = sizing_to_follow and sizing_to_follow.folder
-        assert has_next_run == (caps_of is None and "--fix" in sys.argv), (
+        has_control = "--fix" in sys.argv and "--context" not in sys.argv
+        assert has_next_run == (caps_of is None and has_control), (
             "only a comparison made for a fix has a next run"
         )
         story = (
@@ -190,6 +191,17 @@ def test_kubelet_weight_leaves_each_service_a_quarter_and_changes_nothing_else()
 def test_a_fix_without_a_run_to_outlast_runs_in_full():
     fixed = FixTest.load(read_source("cascade"), ["stop_early=true"], ["no-eviction"]).fixed
     assert extend_to_outlast(fixed, []).recovery_s_min == fixed.recovery_s
+
+
+def test_a_fix_on_an_existing_cluster_announces_its_full_length(lab, runs, monkeypatch):
+    monkeypatch.setattr("lab.adapters.kubeconfig.resolve_context", lambda *_: STAGING)
+    stop_early = ("--stop-early", "--set", "recovery_s_min=0")
+    answer = lab("run", "cascade", "--fix", "rsyslog", "--context", "staging", *stop_early)
+
+    stored = json.loads(Path("runs/0/experiment.json").read_bytes())
+    assert stored["recovery_s_min"] == stored["recovery_s"]
+    assert "This run of cascade takes about 12 minutes." in answer.text
+    assert "stop early" not in answer.text
 
 
 def test_a_taken_folder_is_refused_before_any_run(lab, runs):
