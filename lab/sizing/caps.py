@@ -109,10 +109,6 @@ class CapPlanner:
         """Return whether the machine has the CPU for the requested multiple of this use."""
         return self._budget.fits(use, self._shape.cap_multiple)
 
-    def require_room(self, use: CpuUse) -> None:
-        """Raise `DoesNotFit` if `plan` would do so for this use."""
-        self.plan(use)
-
     def plan(self, use: CpuUse) -> CapPlan:
         """Return the caps at the highest allowed multiple of this use, or raise `DoesNotFit`."""
         shape = self._shape

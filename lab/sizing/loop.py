@@ -114,7 +114,7 @@ class SizingLoop:
                 if self.planner.fits(use):
                     return use
 
-        self.planner.require_room(use)
+        self.planner.plan(use)  # This raises if even the lowest multiple does not fit.
         return use
 
     def adjust(self, warm_up_use: CpuUse) -> CappedUse:

@@ -60,10 +60,7 @@ def run_or_reuse_control(
         f"run of {fix.unfixed.name} from the last hour to compare with, "
         "so it first runs without the fix."
     )
-    default_folder = None
-    run = dispatch.run_experiment(
-        fix.unfixed, "kind", default_folder, command, console, has_next_run=True
-    )
+    run = dispatch.run_experiment(fix.unfixed, "kind", None, command, console, has_next_run=True)
     console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
     return run
 
@@ -110,18 +107,12 @@ def _had_same_inputs(folder: Path, experiment: Experiment) -> bool:
     sizing, _ = read_sizing(folder / HISTORY_FILE)
     wanted = Corrections(sizing.values_for_machine).apply(experiment).model_dump(mode="json")
     stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
-    if _without_stop_early(stored) != _without_stop_early(wanted):
+    if {**stored, "stop_early": False} != {**wanted, "stop_early": False}:
         return False
 
     inputs_file = folder / INPUTS_FILE
     stored_digests = json.loads(inputs_file.read_bytes()) if inputs_file.exists() else {}
     return stored_digests == user_file_digests([experiment])
-
-
-def _without_stop_early(experiment: Mapping[str, Any]) -> dict[str, Any]:
-    fields = {**experiment}
-    fields.pop("stop_early", None)
-    return fields
 
 
 def _has_clear_verdict(folder: Path) -> bool:

@@ -52,7 +52,7 @@ class FixTest:
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
         fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
 
-        # The expectations always differ, so they do not count as a change.
+        # Every fix gets new expectations, so these do not count as a change.
         expectation_fields = {"expected", "hypothesis_links", "recovery_s_min"}
         before = unfixed.model_dump(exclude=expectation_fields)
         after = fixed.model_dump(exclude=expectation_fields)

@@ -45,7 +45,7 @@ class RunRequest:
 
     Args:
         experiment: the experiment with all changes and fixes applied.
-        runs_on: the place of the run.
+        runs_on: kind, an existing cluster or the simulator.
         command: the command line that repeats the run. The run's history records it.
         target: the existing cluster, if the run uses one.
         fix: the fixes under test, if there are any.
@@ -76,7 +76,7 @@ class RunRequest:
             Refused: an argument is wrong, or the world does not support the experiment.
         """
         source = read_source(name)
-        # An existing cluster gets no CPU limits, so its expected verdict changes to "held".
+        # An existing cluster gets no CPU limits, so a built-in collapse is not expected there.
         settings = changes_for_existing_cluster(source, changes) if target else changes
 
         if fixes:

@@ -161,7 +161,6 @@ class LimitEdge(Edge):
         }[grade]
 
     def format_value(self, value: float) -> str:
-        # `NodeEdge` omits this unit, so that its answers in edge.json and junit.xml stay the same.
         if self.search.field.endswith("_ms"):
             return f"{value:g}{NBSP}ms"
         return super().format_value(value)

@@ -29,11 +29,7 @@ from lab.studies.control import run_in_full
 from lab.studies.duration import estimate_image_minutes, estimate_run_s
 from lab.studies.edge.bisection import runs_max_per_arm
 from lab.studies.edge.estimate import ESTIMATE_RUNS_MAX, ESTIMATE_RUNS_MIN
-from lab.studies.edge.result import (
-    SearchAttempt,
-    SearchResult,
-    SearchRun,
-)
+from lab.studies.edge.result import SearchAttempt, SearchResult, SearchRun
 from lab.studies.edge.search import HintsByArm, PublishResults, continue_search
 from lab.studies.edge.spec import (
     RUN_NAME_GLOB,

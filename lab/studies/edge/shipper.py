@@ -15,10 +15,9 @@ from lab.studies.edge.result import BACKLOG_FIELD, Grade, SearchResult, SearchRu
 def lines_lost(run: SearchRun) -> int:
     """Return the lines that the run's first shipper lost, without those of evicted pods."""
     shipper = run.verdict.shippers[0]
-    lost = shipper.lost - shipper.evicted
     if shipper.stuck:  # It has stopped delivering, so the lines that it still holds are lost too.
-        lost += shipper.backlog
-    return lost
+        return shipper.missing_by_shipper
+    return shipper.lost - shipper.evicted
 
 
 def shipper_sentences(search: SearchResult) -> Iterator[str]:

@@ -15,12 +15,7 @@ from lab.experiments.time_lapse import find_kafka_outage, shortest_pause_s
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.result import BACKLOG_FIELD
 from lab.studies.experiment_loader import ExperimentLoader
-from lab.studies.sweep.plan import (
-    PlannedRun,
-    StudyPlan,
-    Variant,
-    parse_variants,
-)
+from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, parse_variants
 
 RUN_NAME_GLOB = "[0-9]*-*"
 """This matches the name under which a run is stored, such as `03-rsyslog-120`."""

@@ -79,7 +79,6 @@ def recovery_threshold(search: SearchResult) -> Threshold | None:
 
 def estimate_link(search: SearchResult, link: int) -> ThresholdEstimate:
     """Estimate the value at which this link happens in half of the runs."""
-    # A hint for the recovery is ignored, because it would outweigh the few runs on containers.
     hint = search.hints.get(link) if link == NODES_LOST_LINK else None
     return estimate_threshold(search.axis, search.outcomes(link), hint)
 
