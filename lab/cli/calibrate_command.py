@@ -26,8 +26,9 @@ from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
 from lab.sim.fit.equations import fit_costs
+from lab.sim.fit.estimate import Estimate
 from lab.sim.fit.observed import read_observations
-from lab.sim.fit.store import USER_CALIBRATION_FILE, Estimate, FittedRun, SimulatorFit
+from lab.sim.fit.store import USER_CALIBRATION_FILE, FittedRun, SimulatorCalibration
 
 SOLVE_TIMEOUT_S = 120.0
 """This time limit is several times the duration on two cores."""
@@ -125,7 +126,7 @@ def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     estimates |= _fit_by_simulation(folders, estimates, seeds, console)
 
     versions = {name: version(name) for name in ("cascade-lab", "scipy", "numpy", "numba")}
-    write_output(out, SimulatorFit(estimates, sources, versions).to_json())
+    write_output(out, SimulatorCalibration(estimates, sources, versions).to_json())
 
     _print_estimates(estimates, console)
     if out.name == USER_CALIBRATION_FILE:
@@ -139,7 +140,7 @@ def _fit_by_simulation(
 ) -> dict[str, Estimate]:
     """Fit the remaining parameters to the runs of the first experiment that has faults."""
     from lab.backends.simulator import ensure_compiled  # noqa: PLC0415
-    from lab.sim.fit.by_simulation import fit_dynamics  # noqa: PLC0415
+    from lab.sim.fit.by_simulation import fit_by_simulation  # noqa: PLC0415
 
     ensure_compiled(console)
     experiments = {folder: read_experiment_without_seed(folder) for folder in folders}
@@ -156,7 +157,7 @@ def _fit_by_simulation(
     title = f"Simulating {experiment.name} until it matches {len(its_runs)} runs"
     with console.step(title, SIMULATE_TIMEOUT_S) as step:
         histories = [History.read(folder / HISTORY_FILE) for folder in its_runs]
-        return fit_dynamics(histories, experiment, estimates, range(seeds), step.set_detail)
+        return fit_by_simulation(histories, experiment, estimates, range(seeds), step.set_detail)
 
 
 def _print_estimates(estimates: dict[str, Estimate], console: LabConsole) -> None:

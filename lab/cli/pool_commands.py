@@ -174,7 +174,7 @@ def _run_quick_comparisons(seeds: int, console: LabConsole) -> list[ValidationRo
         with console.step(title, VALIDATION_STEP_TIMEOUT_S) as step:
             for row in compare(range(seeds)):
                 rows.append(row)
-                step.set_detail(row.target)
+                step.set_detail(row.title)
     return rows
 
 
@@ -206,8 +206,8 @@ def _print_validation(rows: list[ValidationRow], console: LabConsole) -> None:
 
     notes = []
     for row in failed:
-        explanation = KNOWN_DEVIATIONS.get(row.target, "NOT EXPLAINED")
-        notes.append(f"{row.target}: {explanation}")
+        explanation = KNOWN_DEVIATIONS.get(row.title, "NOT EXPLAINED")
+        notes.append(f"{row.title}: {explanation}")
     if console.verbose:
         console.line(render_table(rows), *notes)
         return

@@ -30,7 +30,7 @@ from lab.live.console import LabConsole, terminal
 from lab.report.simulator import worlds
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.world import simulate
-from lab.sim.fit.store import SimulatorFit, current_calibration
+from lab.sim.fit.store import SimulatorCalibration, current_calibration
 
 RunsArgument = Annotated[
     list[Path],
@@ -88,7 +88,7 @@ def _refuse_other_experiments(folders: list[Path], experiment: Experiment) -> No
 
 
 def _simulate_seeds(
-    experiment: Experiment, calibration: SimulatorFit, seeds: int, console: LabConsole
+    experiment: Experiment, calibration: SimulatorCalibration, seeds: int, console: LabConsole
 ) -> list[worlds.ComparedRun]:
     ensure_compiled(console)
     jobs = {}
@@ -109,7 +109,7 @@ def _simulate_and_judge(experiment: Experiment, costs: Costs) -> worlds.Compared
 
 
 def _describe_inputs(
-    folders: list[Path], calibration: SimulatorFit, calibration_file: Path, seeds: int
+    folders: list[Path], calibration: SimulatorCalibration, calibration_file: Path, seeds: int
 ) -> list[str]:
     """Say what is compared, and whether the simulator was fitted to any of these runs."""
     names = ", ".join(folder.resolve().name for folder in folders)

@@ -5,6 +5,8 @@ Unlike Numba's own decorators, these keep a function's type, so that mypy still 
 Compiling takes longer than a run, so the machine code is cached, in a folder that only this user
 can enter. The folder's name is a hash of all compiled source files. So a changed file is always
 compiled again, and checkouts with the same files share the code.
+
+Importing this module creates that folder, and points Numba's global settings to it.
 """
 
 import atexit
@@ -50,20 +52,32 @@ def compiled_entry_point(function: Function) -> Function:
 
 
 def _create_dispatcher(function: Function, **options: bool) -> Function:
-    # Fast-math is off, so that a seed gives the same result on every machine.
+    # Fast-math is off, so that a seed gives the same result on every machine. No C code calls
+    # these functions, so they need no wrapper for it.
     dispatcher = _njit(function, fastmath=False, no_cfunc_wrapper=True, **options)
-
-    # Numba would compile a function again for each width of integers and for each constant among
-    # its arguments. If all of them are passed as int64, it is compiled once.
-    get_call_template = dispatcher.get_call_template
-    dispatcher.get_call_template = lambda args, kws: get_call_template(_widen_integers(args), kws)
+    _compile_for_int64_only(dispatcher)
     return cast("Function", dispatcher)
 
 
-def _widen_integers(argument_types: Sequence[Any]) -> tuple[Any, ...]:
-    """Replace each integer type, such as int32 or the literal 5, with int64."""
-    plain_types = map(_unliteral, argument_types)
-    return tuple(types.int64 if isinstance(kind, types.Integer) else kind for kind in plain_types)
+def _compile_for_int64_only(dispatcher: Any) -> None:
+    """Keep Numba from compiling a function again for each integer width and constant argument.
+
+    Numba calls its internal `get_call_template` with the argument types of each call that it finds
+    in compiled code. This replaces that method, as it is in Numba 0.68.
+    """
+    original = dispatcher.get_call_template
+
+    def get_call_template(args: Sequence[Any], kws: Any) -> Any:
+        widened_kws = {name: _widen(kind) for name, kind in dict(kws).items()}
+        return original(tuple(map(_widen, args)), widened_kws)
+
+    dispatcher.get_call_template = get_call_template
+
+
+def _widen(argument_type: Any) -> Any:
+    """Replace an integer type, such as int32 or the literal 5, with int64."""
+    plain_type = _unliteral(argument_type)
+    return types.int64 if isinstance(plain_type, types.Integer) else plain_type
 
 
 class CacheLocator(UserProvidedCacheLocator):
@@ -71,12 +85,12 @@ class CacheLocator(UserProvidedCacheLocator):
 
     @classmethod
     def get_suitable_cache_subpath(cls, py_file: str) -> str:
-        """Return the name of the source file's package."""
+        """Name the subfolder in which Numba stores a file's code after the file's package."""
         return Path(py_file).parent.name
 
 
 class _CacheChoice(NamedTuple):
-    """Holds the folder in use. If that is a temporary one, `problem` says why."""
+    """Holds the folder in use. If that is a temporary one, the commands show `problem`."""
 
     folder: Path
     problem: str | None = None
@@ -85,11 +99,11 @@ class _CacheChoice(NamedTuple):
 def _choose_cache_folder() -> _CacheChoice:
     """Create the cache folder, or a temporary one if the usual folder is unsafe or read-only."""
     inherited = os.environ.get(TEMPORARY_CACHE_VARIABLE)
-    if inherited and _create_and_check_folder(Path(inherited)) is None:
+    if inherited and not _problem_creating(Path(inherited)):
         return _CacheChoice(Path(inherited))
 
     folder = _cache_folder_for_sources()
-    problem = _create_and_check_folder(folder)
+    problem = _problem_creating(folder)
     if problem is None:
         return _CacheChoice(folder)
 
@@ -111,8 +125,8 @@ def _cache_folder_for_sources() -> Path:
     return cache() / "simulator" / digest.hexdigest()[:16]
 
 
-def _create_and_check_folder(folder: Path) -> str | None:
-    """Return why the folder cannot hold the cache, or None if it can."""
+def _problem_creating(folder: Path) -> str | None:
+    """Create the folder, and return why it cannot hold the cache, or None if it can."""
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         TemporaryFile(dir=folder).close()

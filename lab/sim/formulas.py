@@ -6,7 +6,7 @@ others predict what a pool does, and validate.py compares the simulation with th
 
 import math
 
-from lab.sim.constants import COMPOUND_HEADER_BYTES, COMPOUND_MESSAGE_BYTES, UDP_BUFFER_BYTES
+from lab.sim.constants import COMPOUND_HEADER_BYTES, MESSAGE_OVERHEAD_BYTES, UDP_BUFFER_BYTES
 
 PUSH_PULL_SCALE_THRESHOLD = 32
 """In a pool with more members than this, *push/pulls* (exchanges of whole lists) become rarer."""
@@ -14,7 +14,7 @@ ITERATIONS_MAX = 10_000
 ITERATION_PRECISION = 1e-12
 
 
-def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
+def suspicion_min_ms(members: int, interval_ms: int, mult: int) -> int:
     """Return the shortest time for which a member is suspected before it is declared dead.
 
     Source: memberlist util.go:70 suspicionTimeout. The comment in its config.go says log(N+1), but
@@ -27,20 +27,24 @@ def suspicion_timeout_ms(members: int, interval_ms: int, mult: int) -> int:
         mult: memberlist's SuspicionMult, which is 4 in a LAN.
     """
     scale = max(1.0, math.log10(max(1.0, float(members))))
-    return mult * int(scale * 1000) * interval_ms // 1000
+    return mult * int(scale * 1000) * interval_ms // 1000  # This rounds as the Go code does.
 
 
-def suspicion_duration_ms(confirmations: int, wanted: int, min_ms: int, max_ms: int) -> int:
+def suspicion_duration_ms(
+    confirmations: int, confirmations_wanted: int, min_ms: int, max_ms: int
+) -> int:
     """Return how long a member is suspected, given how many others have confirmed the suspicion.
 
-    The time falls from `max_ms` without confirmations to `min_ms` with `wanted` of them. From
-    30 s to 2 s with 3 wanted, the steps are 30, 16, 7.8 and 2 s.
+    The time falls from `max_ms` to `min_ms`. From 30 s to 2 s with 3 confirmations wanted, the
+    steps are 30, 16, 7.8 and 2 s.
 
     Source: memberlist suspicion.go:89 remainingSuspicionTime, and newSuspicion.
     """
-    if wanted < 1:
+    if confirmations_wanted < 1:
         return min_ms
-    progress = math.log(confirmations + 1.0) / math.log(wanted + 1.0)
+    progress = math.log(confirmations + 1.0) / math.log(confirmations_wanted + 1.0)
+
+    # The Go code computes in seconds, and then rounds down to milliseconds.
     duration_s = max_ms / 1000 - progress * (max_ms - min_ms) / 1000
     return max(min_ms, math.floor(1000 * duration_s))
 
@@ -66,19 +70,20 @@ def push_pull_interval_ms(members: int, interval_ms: int) -> int:
 
 def messages_per_packet(message_bytes: int) -> int:
     """Return how many messages of this size fit into a packet (memberlist queue.go)."""
-    return (UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES) // (message_bytes + COMPOUND_MESSAGE_BYTES)
+    return (UDP_BUFFER_BYTES - COMPOUND_HEADER_BYTES) // (message_bytes + MESSAGE_OVERHEAD_BYTES)
 
 
 def updates_per_s_max(
-    members: int, message_bytes: int, packets_per_s: float, mult: int = 4
+    members: int, message_bytes: int, packets_per_s: float, retransmit_mult: int = 4
 ) -> float:
     """Return a pool's *capacity*: how many distinct updates per second it can spread in full.
 
     Every member must send every update `retransmit_limit` times. So the capacity depends on the
     size of the pool only through that logarithm. With 128 members that send 15 packets of 6
-    messages a second, it is 15 x 6 / 12 = 7.5.
+    messages a second, it is 15 x 6 / 12 = 7.5 with the LAN's `retransmit_mult` of 4.
     """
-    return packets_per_s * messages_per_packet(message_bytes) / retransmit_limit(members, mult)
+    messages_per_member_s = packets_per_s * messages_per_packet(message_bytes)
+    return messages_per_member_s / retransmit_limit(members, retransmit_mult)
 
 
 def rumour_coverage(transmissions: float) -> float:
@@ -100,7 +105,7 @@ def rumour_coverage(transmissions: float) -> float:
     return share
 
 
-def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
+def coverage_at_load(messages_per_member_s: float, updates_per_s: float) -> float:
     """Return the share of a large pool that an update reaches, if members send all they can.
 
     Let a member send c messages a second, in a pool with u distinct updates a second. It carries
@@ -108,7 +113,7 @@ def coverage_at_load(messages_per_s: float, updates_per_s: float) -> float:
     z = 1 - exp(-T z) becomes 1 - exp(-c / u). The coverage never collapses to nothing, because
     members that have heard less have more room for each update.
     """
-    return 1 - math.exp(-messages_per_s / updates_per_s)
+    return 1 - math.exp(-messages_per_member_s / updates_per_s)
 
 
 def first_detection_periods() -> float:

@@ -17,9 +17,10 @@ from lab.sim.gossip.pool import GossipPool, PoolSize, ScriptAction
 from lab.sim.gossip.state import NONE
 
 DETECTION_WATCH_S = 40
-"""The pool has this long to detect a death."""
+"""The pool has this long to detect a death, or the result is NaN. The longest suspicion that
+validate.py measures takes about 11 s."""
 KILL_AFTER_S = 2.0
-"""A member is killed within one probe interval after this time."""
+"""A member is killed within one probe interval after this time, when all have begun to probe."""
 
 
 class Detection(NamedTuple):
@@ -46,7 +47,7 @@ def count_packets_per_period(
 
     A *period* is the interval between two probes of a member.
     """
-    pool = GossipPool(PoolSize(members, members), rules, rng)
+    pool = GossipPool(PoolSize(members, members_max=members), rules, rng)
     period_s = rules.timing.probe_interval_ms / 1000
 
     totals = [pool.arrays.members["packets"].copy()]
@@ -60,7 +61,7 @@ def measure_detection(members: int, rules: Rules, rng: np.random.Generator) -> D
     """Kill one member at a random point of a probe interval, and see when the others notice."""
     killed_at_s = KILL_AFTER_S + float(rng.uniform(0, rules.timing.probe_interval_ms / 1000))
     kill = ScriptAction(round(killed_at_s * 1000), script.KILL, member=0)
-    pool = GossipPool(PoolSize(members, members), rules, rng, [kill])
+    pool = GossipPool(PoolSize(members, members_max=members), rules, rng, [kill])
     pool.run_until(killed_at_s + DETECTION_WATCH_S)
 
     def after_death_s(at_ms: int) -> float:
@@ -76,28 +77,34 @@ def measure_detection(members: int, rules: Rules, rng: np.random.Generator) -> D
 def measure_spreading(
     members: int, updates_per_s: float, duration_s: int, rng: np.random.Generator
 ) -> Spreading:
-    """Let the members announce themselves in turn, `updates_per_s` times a second in total."""
-    updates = round(updates_per_s * duration_s)
+    """Let the members announce themselves in turn. Each announcement is one update."""
+    updates_sent = round(updates_per_s * duration_s)
     announcements = [
-        ScriptAction(round(1000 * number / updates_per_s), script.ANNOUNCE, number % members)
-        for number in range(updates)
+        ScriptAction(
+            at_ms=round(1000 * number / updates_per_s),
+            action=script.ANNOUNCE,
+            member=number % members,
+        )
+        for number in range(updates_sent)
     ]
-    pool = GossipPool(PoolSize(members, members), Rules(), rng, announcements)
+    pool = GossipPool(PoolSize(members, members_max=members), Rules(), rng, announcements)
 
     pool.run_until(duration_s // 2)
-    queued_at_half_time = pool.sum_counter("queue_length") / members
+    mean_queue_at_half_time = pool.arrays.members["queue_length"].mean()
     pool.run_until(duration_s)
-    queued_at_end = pool.sum_counter("queue_length") / members
+    mean_queue_at_end = pool.arrays.members["queue_length"].mean()
 
     # At best, each update is heard by all members but the one that announced it.
+    updates_heard = pool.sum_counter("updates")
     return Spreading(
-        coverage=pool.sum_counter("updates") / (updates * (members - 1)),
-        queue_growth=queued_at_end / max(1.0, queued_at_half_time),
+        coverage=updates_heard / (updates_sent * (members - 1)),
+        # A queue counts as at least one message, so that an empty one gives no huge ratio.
+        queue_growth=float(mean_queue_at_end / max(1.0, mean_queue_at_half_time)),
     )
 
 
 def measure_push_pulls_per_s(members: int, duration_s: int, rng: np.random.Generator) -> float:
     """Return how many exchanges of whole member lists a quiet pool makes in a second."""
-    pool = GossipPool(PoolSize(members, members), Rules(), rng)
+    pool = GossipPool(PoolSize(members, members_max=members), Rules(), rng)
     pool.run_until(duration_s)
     return pool.sum_counter("exchanges") / duration_s

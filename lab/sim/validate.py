@@ -13,11 +13,12 @@ from numpy.random import default_rng
 
 from lab.sim import formulas, measurements
 from lab.sim.constants import ALIVE_BYTES, LIFEGUARD_OFF, Rules, Timing
-from lab.sim.lifeguard import PAPER_ALPHA, PAPER_MEMBERS, paper_rules
+from lab.sim.lifeguard import PAPER_MEMBERS, PAPER_SUSPICION_MULT, paper_rules
 from lab.sim.measurements import Spreading
-from lab.sim.validation_table import ValidationRow, within_distance, within_share
+from lab.sim.validation_table import ValidationRow, row_within_distance, row_within_share
 
 SWIM_SOURCE = "SWIM (DSN 2002) 5"
+"""The measurements are in section 5 of the paper."""
 SWIM_POOL_SIZES = (8, 28, 55)
 SWIM_PERIOD_S = 2
 SWIM_RULES = Rules(
@@ -27,6 +28,9 @@ SWIM_RULES = Rules(
 """The paper ran SWIM with one relay, and with updates only on pings and acks."""
 SWIM_MESSAGES_PER_PERIOD = 2.0
 """On average, a member sends one ping and one ack in each period."""
+SWIM_TAIL_MEMBERS = 28
+SWIM_TAIL_MESSAGES = 5
+"""For this one pool size, the paper says in how many periods a member sent fewer messages."""
 COUNTED_PERIODS = 40
 DEATHS_PER_SEED = 20
 
@@ -43,8 +47,11 @@ CAPACITY_SEEDS_MAX = 5
 """Five seeds already give a coverage to within 0.002 (tests/sim/measured.md)."""
 GOSSIP_PACKETS_PER_S = 15
 """A member with news sends three packets in each of five rounds a second."""
-ALIVE_MESSAGES_PER_S = GOSSIP_PACKETS_PER_S * 6 + 6 + 5
-"""A gossip packet has room for 6 alive messages, a ping for 6, and an ack for 5."""
+GOSSIPED_MESSAGES_PER_S = GOSSIP_PACKETS_PER_S * formulas.messages_per_packet(ALIVE_BYTES)
+MESSAGES_PER_PING = 6
+MESSAGES_PER_ACK = 5
+ALL_MESSAGES_PER_S = GOSSIPED_MESSAGES_PER_S + MESSAGES_PER_PING + MESSAGES_PER_ACK
+"""A member also sends one ping and one ack a second, which have room for alive messages too."""
 
 
 def swim_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
@@ -88,18 +95,24 @@ def _message_rows(members: int, seeds: Sequence[int]) -> Iterator[ValidationRow]
         for rng in map(default_rng, seeds)
     ]
     means = [float(packets.mean()) for packets in packets_by_seed]
-    target = f"messages per member and period, N = {members}"
-    yield within_share(target, SWIM_MESSAGES_PER_PERIOD, SWIM_SOURCE, means)
+    title = f"messages per member and period, N = {members}"
+    yield row_within_share(title, SWIM_MESSAGES_PER_PERIOD, SWIM_SOURCE, means)
 
-    if members == 28:  # The paper gives this share for only one size.
-        shares = tuple(float((packets < 5).mean()) for packets in packets_by_seed)
-        target = "share of periods with fewer than 5 messages, N = 28"
-        yield ValidationRow(target, 0.99, SWIM_SOURCE, low=0.985, high=1.0, simulated=shares)
+    if members == SWIM_TAIL_MEMBERS:
+        shares = tuple(float((packets < SWIM_TAIL_MESSAGES).mean()) for packets in packets_by_seed)
+        yield ValidationRow(
+            title=f"share of periods with fewer than {SWIM_TAIL_MESSAGES} messages, N = {members}",
+            published=0.99,
+            source=SWIM_SOURCE,
+            pass_min=0.985,  # This still rounds to the published 99 %.
+            pass_max=1.0,
+            simulated=shares,
+        )
 
 
 def _first_detection_row(members: int, seeds: Sequence[int]) -> ValidationRow:
-    return within_share(
-        target=f"periods until first detection, N = {members}",
+    return row_within_share(
+        title=f"periods until first detection, N = {members}",
         published=formulas.first_detection_periods() + 0.5,
         source=f"{SWIM_SOURCE}, e / (e - 1)",
         simulated=[_mean_detection_periods(members, seed) for seed in seeds],
@@ -116,15 +129,19 @@ def _mean_detection_periods(members: int, seed: int) -> float:
 
 
 def _suspicion_timer_row(seeds: Sequence[int]) -> ValidationRow:
-    """Check how soon a dead member is marked as failed, in the Lifeguard paper's pool."""
+    """Check how soon a dead member is marked as failed, in the Lifeguard paper's pool.
+
+    The expected time is the probe's delay plus the shortest suspicion, which lasts alpha x log10(N)
+    probe intervals.
+    """
     rules = paper_rules(LIFEGUARD_OFF)
     detections = [
         measurements.measure_detection(PAPER_MEMBERS, rules, default_rng(seed)) for seed in seeds
     ]
     interval_ms = rules.timing.probe_interval_ms
-    suspicion_s = formulas.suspicion_timeout_ms(PAPER_MEMBERS, interval_ms, PAPER_ALPHA) / 1000
-    return within_share(
-        target=f"first death noted, N = {PAPER_MEMBERS}, alpha {PAPER_ALPHA}, s",
+    suspicion_s = formulas.suspicion_min_ms(PAPER_MEMBERS, interval_ms, PAPER_SUSPICION_MULT) / 1000
+    return row_within_share(
+        title=f"first death noted, N = {PAPER_MEMBERS}, alpha {PAPER_SUSPICION_MULT}, s",
         published=suspicion_s + PROBE_DELAY_S,
         source="physics 3.2",
         simulated=[detection.failed_after_s for detection in detections],
@@ -139,41 +156,54 @@ def _push_pull_row(members: int, seeds: Sequence[int]) -> ValidationRow:
         measurements.measure_push_pulls_per_s(members, PUSH_PULL_RUN_S, default_rng(seed))
         for seed in seeds
     ]
-    target = f"push/pulls per second, N = {members}"
-    return within_share(target, members / interval_s, "memberlist util.go:95", rates_per_s)
+    title = f"push/pulls per second, N = {members}"
+    return row_within_share(title, members / interval_s, "memberlist util.go:95", rates_per_s)
 
 
 def _half_capacity_rows(seeds: Sequence[int]) -> Iterator[ValidationRow]:
     capacity_per_s = formulas.updates_per_s_max(CAPACITY_MEMBERS, ALIVE_BYTES, GOSSIP_PACKETS_PER_S)
     results = _measure_spreading(capacity_per_s / 2, seeds, duration_s=120)
 
-    coverages = tuple(result.coverage for result in results)
-    target = "coverage at half the capacity"
-    yield ValidationRow(target, 1.0, CAPACITY_SOURCE, low=0.99, high=1.001, simulated=coverages)
-
-    growths = tuple(result.queue_growth for result in results)
-    target = "queue at the end over half way, half the capacity"
-    yield ValidationRow(target, 1.0, CAPACITY_SOURCE, low=0.0, high=1.5, simulated=growths)
+    yield ValidationRow(
+        title="coverage at half the capacity",
+        published=1.0,  # Every member hears every update.
+        source=CAPACITY_SOURCE,
+        pass_min=0.99,
+        pass_max=1.001,
+        simulated=tuple(result.coverage for result in results),
+    )
+    yield ValidationRow(
+        title="queue at the end over half way, half the capacity",
+        published=1.0,  # The queues' final length divided by that at mid-run shows no growth.
+        source=CAPACITY_SOURCE,
+        pass_min=0.0,
+        pass_max=1.5,  # Queues that grow steadily would give 2.
+        simulated=tuple(result.queue_growth for result in results),
+    )
 
 
 def _overload_rows(transmissions: float, seeds: Sequence[int]) -> Iterator[ValidationRow]:
-    """Send so many updates that a member can pass each on only `transmissions` times."""
-    gossiped_per_s = GOSSIP_PACKETS_PER_S * formulas.messages_per_packet(ALIVE_BYTES)
-    updates_per_s = gossiped_per_s / transmissions
+    """Send so many updates that a member can pass each on only `transmissions` times.
+
+    The coverage is compared with two laws. The first lets each *carrier*, a member that has heard
+    an update, send it exactly that often. The second lets every member send all it can: c messages
+    a second, in a pool with u updates a second, give a coverage of 1 - exp(-c / u).
+    """
+    updates_per_s = GOSSIPED_MESSAGES_PER_S / transmissions
     results = _measure_spreading(updates_per_s, seeds, duration_s=60)
     coverages = [result.coverage for result in results]
 
-    yield within_distance(
-        target=f"coverage at {transmissions:g} transmissions a carrier",
+    yield row_within_distance(
+        title=f"coverage at {transmissions:g} transmissions a carrier",
         published=formulas.rumour_coverage(transmissions),
         source=CAPACITY_SOURCE,
         simulated=coverages,
         caveat="the law gives every carrier the same number of transmissions; "
         "here who has heard less sends each more often",
     )
-    yield within_distance(
-        target=f"the same against 1 - exp(-c / u), {transmissions:g}",
-        published=formulas.coverage_at_load(ALIVE_MESSAGES_PER_S, updates_per_s),
+    yield row_within_distance(
+        title=f"the same against 1 - exp(-c / u), {transmissions:g}",
+        published=formulas.coverage_at_load(ALL_MESSAGES_PER_S, updates_per_s),
         source="derived after the first run",
         simulated=coverages,
         caveat="written after the rows above had been seen; "

@@ -19,7 +19,7 @@ TOLERANCE_FACTOR = 2.0
 """A ratio of false positives (healthy members marked as failed) must lie within this factor."""
 TOLERANCE_SHARE = 0.10
 """Rates, times, and ratios of messages and bytes must lie within this share."""
-TOLERANCE_COVERAGE = 0.1
+TOLERANCE_DISTANCE = 0.1
 """A *coverage*, the share of the pool that hears an update, must lie within this distance."""
 
 KNOWN_DEVIATIONS = {
@@ -41,7 +41,11 @@ KNOWN_DEVIATIONS = {
         "a few events over the grid, too few for a ratio; the paper has 25 in a larger one"
     ),
 }
-"""These rows are known not to pass, for the reason given. Any other failing row is a defect."""
+"""The rows with exactly these titles are known not to pass. Any other failing row is a defect.
+
+The reasons are printed beside the rows. A *carrier* is a member that has heard an update, and a
+*free window* is the time between two stalls of a slow member.
+"""
 
 _STUDENT_T_QUANTILES = (
     12.706, 4.303, 3.182, 2.776, 2.571, 2.447, 2.365, 2.306,
@@ -52,13 +56,13 @@ _STUDENT_T_QUANTILES = (
 
 @dataclass(frozen=True, slots=True)
 class ValidationRow:
-    """Holds one row of the table. It passes if the simulated mean is between `low` and `high`."""
+    """Holds one row of the table. It passes if the simulated mean is in the passing range."""
 
-    target: str  # This says what is compared.
+    title: str
     published: float
     source: str
-    low: float
-    high: float
+    pass_min: float
+    pass_max: float
     simulated: tuple[float, ...]  # There is one value for each seed.
     caveat: str = ""  # This says what makes the comparison weaker than it looks.
 
@@ -80,7 +84,7 @@ class ValidationRow:
 
     @property
     def passes(self) -> bool:
-        return self.low <= self.mean <= self.high
+        return self.pass_min <= self.mean <= self.pass_max
 
     @property
     def relative_error(self) -> float:
@@ -91,7 +95,7 @@ class ValidationRow:
 def unexplained_failures(rows: Sequence[ValidationRow]) -> list[ValidationRow]:
     """Return the rows that should pass and do not."""
     failures = [row for row in rows if not row.passes]
-    return [row for row in failures if row.target not in KNOWN_DEVIATIONS]
+    return [row for row in failures if row.title not in KNOWN_DEVIATIONS]
 
 
 def render_table(rows: Sequence[ValidationRow]) -> str:
@@ -105,33 +109,33 @@ def format_cells(row: ValidationRow) -> tuple[str, ...]:
     """Return the cells of a row, in the order of the headings of `render_table`."""
     low, high = row.confidence_interval
     interval = f"{low:.4g} .. {high:.4g}"
-    passing_range = f"{row.low:.4g} .. {row.high:.4g}"
+    passing_range = f"{row.pass_min:.4g} .. {row.pass_max:.4g}"
     verdict = "pass" if row.passes else f"NOT passing, {100 * row.relative_error:+.0f} %"
-    return row.target, f"{row.published:.4g}", f"{row.mean:.4g}", interval, passing_range, verdict
+    return row.title, f"{row.published:.4g}", f"{row.mean:.4g}", interval, passing_range, verdict
 
 
-def within_share(
-    target: str, published: float, source: str, simulated: Sequence[float], caveat: str = ""
+def row_within_share(
+    title: str, published: float, source: str, simulated: Sequence[float], caveat: str = ""
 ) -> ValidationRow:
     """Return a row that passes within 10 %: from 1.8 to 2.2 for a published 2."""
     low = published * (1 - TOLERANCE_SHARE)
     high = published * (1 + TOLERANCE_SHARE)
-    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
+    return ValidationRow(title, published, source, low, high, tuple(simulated), caveat)
 
 
-def within_factor(
-    target: str, published: float, source: str, simulated: Sequence[float], caveat: str
+def row_within_factor(
+    title: str, published: float, source: str, simulated: Sequence[float], caveat: str
 ) -> ValidationRow:
     """Return a row that passes within a factor of 2: from 0.015 to 0.06 for a published 0.03."""
     low = published / TOLERANCE_FACTOR
     high = published * TOLERANCE_FACTOR
-    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
+    return ValidationRow(title, published, source, low, high, tuple(simulated), caveat)
 
 
-def within_distance(
-    target: str, published: float, source: str, simulated: Sequence[float], caveat: str
+def row_within_distance(
+    title: str, published: float, source: str, simulated: Sequence[float], caveat: str
 ) -> ValidationRow:
     """Return a row that passes within 0.1: from 0.7 to 0.9 for a published 0.8."""
-    low = published - TOLERANCE_COVERAGE
-    high = published + TOLERANCE_COVERAGE
-    return ValidationRow(target, published, source, low, high, tuple(simulated), caveat)
+    low = published - TOLERANCE_DISTANCE
+    high = published + TOLERANCE_DISTANCE
+    return ValidationRow(title, published, source, low, high, tuple(simulated), caveat)

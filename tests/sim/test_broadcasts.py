@@ -78,13 +78,12 @@ def test_queue_stays_sorted_under_random_operations() -> None:
             queue.add(subject, int(chance.choice([ALIVE, SUSPECT, DEAD])))
         queue.packet(int(chance.integers(100, ROOM)))
         total = 0
-        for first, last, _ in arrays.queue_lists[0].ravel():
+        for first, _ in arrays.buckets[0].ravel():
             numbers, place, before = [], first, -1
             while place >= 0:
-                assert arrays.broadcasts[place]["previous"] == before
+                assert arrays.broadcasts[place]["newer"] == before
                 numbers.append(arrays.broadcasts[place]["number"])
-                place, before = arrays.broadcasts[place]["next"], place
-            assert last == before
+                place, before = arrays.broadcasts[place]["older"], place
             assert numbers == sorted(numbers, reverse=True)
             total, longest = total + len(numbers), max(longest, len(numbers))
         assert total == arrays.members[0]["queue_length"]

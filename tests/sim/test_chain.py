@@ -60,7 +60,12 @@ def shared(rigid: float, greedy: list[float]) -> tuple[AppNodes, np.ndarray]:
 def test_a_node_with_spare_cpu_meets_every_demand() -> None:
     node, got = shared(0.2, [0.3, 0.1])
     assert list(got) == pytest.approx([0.3, 0.1])
-    assert (node.runtime_share[0], node.kubelet_share[0], node.app_share[0], node.is_full[0]) == (
+    assert (
+        node.runtime_satisfied_ratio[0],
+        node.kubelet_satisfied_ratio[0],
+        node.app_satisfied_ratio[0],
+        node.is_full[0],
+    ) == (
         1.0,
         1.0,
         1.0,
@@ -75,8 +80,8 @@ def test_a_full_node_leaves_the_system_its_share_and_splits_the_rest_evenly() ->
     got = node.share_cpu(
         np.array([0.06]), np.array([0.2]), np.zeros(3, int), np.array([1.0, 1.0, 0.1]), costs
     )
-    assert node.runtime_share[0] == pytest.approx(0.02 / 0.10)
-    assert node.kubelet_share[0] == pytest.approx(0.02 / 0.04)
+    assert node.runtime_satisfied_ratio[0] == pytest.approx(0.02 / 0.10)
+    assert node.kubelet_satisfied_ratio[0] == pytest.approx(0.02 / 0.04)
     assert list(got) == pytest.approx([0.34, 0.34, 0.1])
     assert (node.overloaded_s[0], node.load[0]) == (1, pytest.approx(1.0))
 
@@ -92,7 +97,7 @@ def test_a_node_is_full_when_more_is_asked_of_it_for_some_seconds_in_a_row() -> 
 def test_the_runtimes_own_work_fills_a_node_and_does_not_starve_its_kubelet() -> None:
     node = one_node()
     node.share_cpu(np.array([5.0]), np.array([0.2]), np.zeros(0, int), np.zeros(0), COSTS)
-    assert (node.overloaded_s[0], node.load[0], node.kubelet_share[0]) == (
+    assert (node.overloaded_s[0], node.load[0], node.kubelet_satisfied_ratio[0]) == (
         1,
         pytest.approx(1.0),
         1.0,
@@ -128,7 +133,7 @@ def starved(seconds: int, pods: int = 10) -> Platform:
     """Return a platform one of whose nodes has no working kubelet."""
     platform = Platform(ClusterSetup(pods, 5, 1.5, 0), COSTS, np.random.default_rng(1))
     for at_s in range(seconds):
-        platform.nodes.lease.wait_s[0] = platform.nodes.status.wait_s[0] = 10.0
+        platform.nodes.lease_loop.wait_left_s[0] = platform.nodes.status_loop.wait_left_s[0] = 10.0
         platform.simulate_second(float(at_s), PlatformLoad())
     return platform
 
@@ -152,7 +157,7 @@ def test_a_longer_toleration_delays_the_first_eviction():
 
 def test_a_recovered_kubelet_stops_evicted_pods_and_reports_ready() -> None:
     platform = starved(40)
-    platform.nodes.lease.wait_s[0] = platform.nodes.status.wait_s[0] = 1.0
+    platform.nodes.lease_loop.wait_left_s[0] = platform.nodes.status_loop.wait_left_s[0] = 1.0
     for at_s in range(40, 80):
         platform.simulate_second(float(at_s), PlatformLoad())
     assert platform.nodes.ready[0]
@@ -217,7 +222,7 @@ def test_more_agents_mean_more_nodes_and_more_traffic_and_the_same_load_on_each(
     small, large = (
         RunPlan(load_experiment("cascade", changes)) for changes in ([], ["agents=100"])
     )
-    assert (large.pods, large.nodes) == (10 * small.pods, 10 * small.nodes)
+    assert (large.pod_count, large.node_count) == (10 * small.pod_count, 10 * small.node_count)
     assert large.requests_per_s == 10 * small.requests_per_s
 
 

@@ -91,7 +91,7 @@ def test_measure_sums_pending_pods_and_lost_nodes() -> None:
     outcome = simulate(
         load_experiment("log-burst"), store.load_calibration(store.PER_POD_CALIBRATION).costs()
     )
-    waited_s, _, _, since_s, lost_s, losses, _, member_s = run_sums.sum_run_measures(
+    waited_s, _, _, since_s, lost_s, losses, _, member_s = run_sums.sums_of_run(
         History(outcome.events)
     )
     assert 0 < waited_s < since_s

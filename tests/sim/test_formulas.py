@@ -10,7 +10,7 @@ from lab.sim import formulas
     [(5, 1000), (10, 1000), (50, 1698), (100, 2000), (500, 2698), (1000, 3000)],
 )
 def test_suspicion_equals_memberlists_own_test_table(members: int, scale_ms: int) -> None:
-    assert formulas.suspicion_timeout_ms(members, 1000, 3) == 3 * scale_ms
+    assert formulas.suspicion_min_ms(members, 1000, 3) == 3 * scale_ms
 
 
 @pytest.mark.parametrize(("members", "limit"), [(0, 0), (1, 3), (99, 6)])

@@ -131,7 +131,7 @@ def test_a_member_blocked_again_and_again_notes_failures_of_healthy_ones_and_lif
             for at_ms in range(5000, 120_000, 15_100)
         ]
         pool = a_pool(60, actions, rules)
-        pool.mark_anomalous([3])
+        pool.exclude_from_false_positives([3])
         pool.run_until(120)
         return pool.sum_counter("false_positives")
 
@@ -176,7 +176,7 @@ def test_newer_versions_refuse_push_pulls_beyond_their_limit(
 
 def check_arrays(pool: GossipPool) -> None:
     arrays, states, running = pool.arrays, views(pool), pool.running_mask
-    for count, kind in (("serf_alive", ALIVE), ("serf_failed", DEAD)):
+    for count, kind in (("serf_alive_count", ALIVE), ("serf_failed_count", DEAD)):
         assert (
             arrays.members[count][running]
             == (arrays.pairs["serf_state"][running] == kind).sum(axis=1)

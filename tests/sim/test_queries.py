@@ -73,13 +73,13 @@ def test_a_waiting_query_is_not_woken_twice_and_a_login_waits_less_if_the_queue_
         queries.simulate_second(
             np.array([SERVING if at_s % 2 else FAILED, SERVING, SERVING], np.int8)
         )
-    assert (queries.extra_latency_ms(), queries.drained_ms(10)) == (
+    assert (queries.extra_latency_ms(), queries.saved_by_draining_ms(10)) == (
         pytest.approx(3000),
         pytest.approx(0, abs=200),
     )
     once = WorkloadQueries(200, three_services(), 100)
     once.simulate_second(np.array([LEFT, SERVING, SERVING], np.int8))
-    assert 10 * once.extra_latency_ms() - once.drained_ms(10) == pytest.approx(
+    assert 10 * once.extra_latency_ms() - once.saved_by_draining_ms(10) == pytest.approx(
         1000 / (1 - 0.2), rel=0.01
     )
 

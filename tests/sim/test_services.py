@@ -7,7 +7,7 @@ from lab.sim.chain.balancer import BalancerModel
 from lab.sim.chain.catalog import RECONCILE_QUEUE_SIZE, Catalog
 from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.deploys import Deploys
-from lab.sim.chain.lifecycle import PodStep
+from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.queries import SharedQueries
 from lab.sim.chain.vault import ACTIVE_CODE, LOCK_DELAY_S, SEALED_CODE, STANDBY_CODE, VaultModel
@@ -34,9 +34,9 @@ def failing(count: int) -> list[tuple[int, str]]:
 def test_the_leaders_loop_does_one_change_a_commit() -> None:
     found = servers(Costs(write_ms=100.0))
     found.simulate_second(1, failing(300), [], 0.0)
-    assert PODS - int(found.catalog.is_alive.sum()) == 10
+    assert PODS - int(found.catalog.is_alive_in_catalog.sum()) == 10
     found.simulate_second(2, [], [], 0.0)
-    assert PODS - int(found.catalog.is_alive.sum()) == 20
+    assert PODS - int(found.catalog.is_alive_in_catalog.sum()) == 20
 
 
 def test_a_full_pass_finds_what_was_dropped() -> None:
@@ -44,10 +44,10 @@ def test_a_full_pass_finds_what_was_dropped() -> None:
     found.simulate_second(1, failing(300), [], 0.0)
     for at_s in range(2, 60):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.catalog.is_alive.sum()) == RECONCILE_QUEUE_SIZE
+    assert PODS - int(found.catalog.is_alive_in_catalog.sum()) == RECONCILE_QUEUE_SIZE
     for at_s in range(60, 64):
         found.simulate_second(at_s, [], [], 0.0)
-    assert PODS - int(found.catalog.is_alive.sum()) == 300
+    assert PODS - int(found.catalog.is_alive_in_catalog.sum()) == 300
 
 
 def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -> None:
@@ -62,10 +62,10 @@ def test_more_writes_than_raft_commits_pile_up_and_cost_the_leader_its_lease() -
 def test_a_new_pods_service_passes_at_its_first_check_and_goes_when_the_pod_ends() -> None:
     found = servers()
     found.catalog.passing_from_s[7] = np.inf
-    found.simulate_second(1, [], [PodStep("a", "running", 7)], 0.0)
+    found.simulate_second(1, [], [PodTransition("a", PodEvent.RUNNING, 7)], 0.0)
     assert not found.catalog.passing_instances(1)[7]
     assert found.catalog.passing_instances(11)[7]
-    found.simulate_second(12, [], [PodStep("a", "stopping", 7)], 0.0)
+    found.simulate_second(12, [], [PodTransition("a", PodEvent.SIGNALLED, 7)], 0.0)
     assert not found.catalog.passing_instances(30)[7]
 
 
@@ -77,10 +77,10 @@ def test_new_instances_pass_without_waiting_for_the_leaders_loop_and_failed_ones
     found.simulate_second(
         1,
         [(1, "failed"), *((pod, "alive") for pod in new[1:])],
-        [PodStep("a", "running", pod) for pod in new],
+        [PodTransition("a", PodEvent.RUNNING, pod) for pod in new],
         0.0,
     )
-    assert found.catalog.is_alive.sum() < RECONCILE_QUEUE_SIZE
+    assert found.catalog.is_alive_in_catalog.sum() < RECONCILE_QUEUE_SIZE
     assert np.flatnonzero(~found.catalog.passing_instances(11)).tolist() == [1]
 
 
@@ -101,7 +101,7 @@ def test_a_waiting_query_is_not_woken_twice() -> None:
     found.simulate_second(1, [], [], 0.0)
     for at_s in range(2, 20):
         found.simulate_second(at_s, [(at_s, "failed")], [], 0.0)
-    assert found.queries.waiting == pytest.approx(700 - found.queries.answers_per_s)
+    assert found.queries.waiting_count == pytest.approx(700 - found.queries.answers_per_s)
 
 
 def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> None:
@@ -109,7 +109,7 @@ def test_a_pool_of_many_services_wakes_the_watchers_of_those_that_change() -> No
     assert (ten.per_service, ten.total) == (700, 7000)
     ten.simulate_second(np.full(350, SERVING, np.int8))
     ten.simulate_second(np.where(np.arange(350) > 1, SERVING, NOT_SERVING).astype(np.int8))
-    assert ten.waiting == pytest.approx(1400 - ten.answers_per_s)
+    assert ten.waiting_count == pytest.approx(1400 - ten.answers_per_s)
 
 
 def vault() -> VaultModel:
@@ -172,12 +172,12 @@ def test_a_change_is_loaded_after_a_second_of_quiet_and_at_the_latest_after_thre
     of = servers()
     found = balancer(of)
     found.simulate_second(0, of)
-    of.catalog.is_critical[0] = True
+    of.catalog.is_gone_in_catalog[0] = True
     for at_s in (1, 2):
         found.simulate_second(at_s, of)
     assert (found.renders, found.differences, int(found.backends.sum())) == (2, 0, PODS - 1)
     for at_s in (3, 4, 5, 6):  # something changes every second
-        of.catalog.is_critical[at_s] = True
+        of.catalog.is_gone_in_catalog[at_s] = True
         found.simulate_second(at_s, of)
     assert found.renders == 3
 
@@ -186,7 +186,7 @@ def test_without_a_leader_the_balancer_keeps_serving_a_stale_configuration() -> 
     of = servers()
     found = balancer(of)
     found.simulate_second(1, of)
-    of.catalog.is_critical[:500] = True
+    of.catalog.is_gone_in_catalog[:500] = True
     of.leaderless_until_s = 1000.0
     for at_s in range(2, 30):
         found.simulate_second(at_s, of)

@@ -53,7 +53,7 @@ def told(kind: type[GossipPool], story: Story, seeds: range, scale: int = 1) -> 
         pool.run_until(SECONDS)
         listed = (
             pool.arrays.members[count][pool.running_mask].mean() * scale / MEMBERS
-            for count in ("serf_alive", "serf_failed")
+            for count in ("serf_alive_count", "serf_failed_count")
         )
         found.append(
             [
@@ -83,9 +83,9 @@ def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_
     pool.run_until(60)
     noted = pool.observer_log[:, 2]
     assert len(noted) == 60
-    assert pool.is_kept(noted).all()
+    assert pool.is_simulated(noted).all()
     assert ((noted >= 103) & (noted < 403)).all()
-    each = pool.packets_sent_by(np.arange(2000))
+    each = pool.packets_sent_in_last_run(np.arange(2000))
     assert (each[3:8] == each[3]).all()
     assert pool.sum_counter("pings") == pytest.approx(1700 * 60, rel=0.1)
 
@@ -122,7 +122,7 @@ def test_status_changes_are_extrapolated_to_members_in_the_same_state() -> None:
     status = np.array(
         [state.DEAD, state.ALIVE, state.ALIVE, state.DEAD, state.DEAD, state.ALIVE], np.int8
     )
-    extrapolation = StatusExtrapolator(3, others, np.random.default_rng(1))
+    extrapolation = StatusExtrapolator(3, ~others, np.random.default_rng(1))
     extrapolation.record_status_change(PROCESS_RUNNING, state.ALIVE, state.DEAD)
     told = tell(extrapolation, does, status)
     assert len(told) == 2
@@ -135,6 +135,6 @@ def test_extrapolated_false_positives_do_not_exceed_the_simulated_share() -> Non
     does = np.repeat(np.array([PROCESS_RUNNING, PROCESS_GONE], np.int8), 15)
     status = np.repeat(np.array([state.DEAD, state.ALIVE], np.int8), 15)
     status[[0, 3, 6, 9, 15]] = state.ALIVE
-    tell(StatusExtrapolator(3, others, np.random.default_rng(1)), does, status)
+    tell(StatusExtrapolator(3, ~others, np.random.default_rng(1)), does, status)
     assert (status[:15][others[:15]] == state.DEAD).sum() == 2
     assert (status[15:][others[15:]] == state.ALIVE).sum() == 10

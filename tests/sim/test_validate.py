@@ -3,7 +3,7 @@
 import pytest
 
 from lab.sim import lifeguard, validate
-from lab.sim.lifeguard import ANOMALY_GRID, LIFEGUARD_VARIANTS, BlockingPattern, Tally
+from lab.sim.lifeguard import ANOMALY_GRID, LIFEGUARD_VARIANTS, Anomaly, Tally
 from lab.sim.validation_table import unexplained_failures
 
 pytestmark = pytest.mark.slow
@@ -17,13 +17,13 @@ def test_ratios_are_taken_to_swim_seed_by_seed() -> None:
         for name in LIFEGUARD_VARIANTS
     }
     cells["Lifeguard"] = [Tally(false_positives=1, packets=100)] * 2
-    found = {each.target: each.simulated for each in lifeguard.lifeguard_rows(cells)}
+    found = {each.title: each.simulated for each in lifeguard.lifeguard_rows(cells)}
     assert found["false positives, Lifeguard / SWIM"] == (0.1, 0.05)
     assert found["messages, Lifeguard / SWIM"] == (1.0, 1.0)
 
 
 def test_tallies_are_deterministic_additive_and_lower_with_lifeguard() -> None:
-    begin = ANOMALY_GRID.index(BlockingPattern(16_384, 64, 8))
+    begin = ANOMALY_GRID.index(Anomaly(16_384, 64, 8))
     first, again, guarded = (
         lifeguard.simulate_anomalies(name, 1, range(begin, begin + 2))
         for name in ("SWIM", "SWIM", "Lifeguard")

@@ -45,7 +45,7 @@ def render_page(rows: Sequence[ValidationRow]) -> str:
     """Return the page as HTML. A row that does not pass shows its known deviation, if any."""
     table = []
     for row in rows:
-        note = row.caveat if row.passes else KNOWN_DEVIATIONS.get(row.target, "")
+        note = row.caveat if row.passes else KNOWN_DEVIATIONS.get(row.title, "")
         table.append(_TableRow(format_cells(row), plot_geometry(row), row.passes, note, row.source))
 
     return render_template(
@@ -60,7 +60,7 @@ def render_page(rows: Sequence[ValidationRow]) -> str:
 
 def plot_geometry(row: ValidationRow) -> PlotGeometry:
     """Lay out the plot of one row."""
-    band = (_x_percent(row.low, row.published), _x_percent(row.high, row.published))
+    band = (_x_percent(row.pass_min, row.published), _x_percent(row.pass_max, row.published))
 
     whisker = None
     low, high = row.confidence_interval

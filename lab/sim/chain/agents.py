@@ -11,30 +11,45 @@ SERVER_COUNT + k. Numbers are never reused, so the pool needs room for every pod
 
 import math
 from collections.abc import Iterable, Iterator
+from typing import NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
 from lab.sim.chain.extrapolation import PROCESS_GONE, PROCESS_LEAVING, PROCESS_RUNNING
-from lab.sim.chain.lifecycle import PodStep
+from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.observer import OBSERVER, SERVER_COUNT, MemberChange, ObserverList
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
 from lab.sim.constants import NO_PUSH_PULL_LIMIT, Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.pool import MEMBERS_MAX, PoolSize, ScriptAction, script_rows
+from lab.sim.gossip.pool import SIMULATED_MEMBERS_MAX, PoolSize, ScriptAction, script_rows
 from lab.sim.gossip.thinned import ThinnedPool, create_pool, thinning_factor
 
 RULES = Rules(push_pulls_max=NO_PUSH_PULL_LIMIT)
-"""The cascade runs Consul 1.2.2, which serves any number of list exchanges at a time."""
+"""The lab runs Consul 1.2.2, which serves any number of list exchanges at a time."""
 
 POD_REPLACEMENT_S = 22.0
 """A pod is lost and replaced in no less than this time: 12 s of grace and 10 s of toleration."""
 LOG_ENTRIES_PER_MEMBER = 200
-"""The observer's log has room for this many entries per member. A cascade needs about ten."""
+"""The observer's log has room for this many entries per member. A run in which all pods are evicted
+needs about ten."""
 LOG_ENTRIES_MAX = 20_000_000
 """A log with this many entries takes 0.8 GB of memory."""
+
+
+class AgentStalls(NamedTuple):
+    """Says from when until when each of these members waits for the CPU."""
+
+    members: NDArray[np.int64]
+    begin_ms: NDArray[np.int64]
+    end_ms: NDArray[np.int64]
+
+    def as_actions(self) -> NDArray[np.int64]:
+        """Return an array whose rows have the fields of a `ScriptAction`."""
+        blocks = np.full(len(self.members), script.BLOCK)
+        return np.stack([self.begin_ms, blocks, self.members, self.end_ms], axis=1)
 
 
 class PodAgents:
@@ -48,6 +63,7 @@ class PodAgents:
         size = _pool_size(pods, duration_s)
         self.pool = create_pool(size, RULES, rng, observers=[OBSERVER])
         self.observer = ObserverList(self.pool, size, rng)
+        self.is_thinned = isinstance(self.pool, ThinnedPool)  # Only a sample is simulated.
         self.members_max = size.members_max
         self.members_started = size.members  # Higher numbers have not started yet.
         self.agents_left_out = 0  # The pool had no room for these.
@@ -58,13 +74,13 @@ class PodAgents:
         self.blocked_until_ms = np.zeros(size.members_max, np.int64)
 
     def simulate_second(
-        self, at_s: int, platform: Platform, steps: Iterable[PodStep]
+        self, at_s: int, platform: Platform, pod_changes: Iterable[PodTransition]
     ) -> list[MemberChange]:
         """Simulate the second that starts at `at_s`, and return what the observer saw in it."""
         at_ms = 1000 * at_s
-        starts_and_stops = script_rows(self._update_processes(at_ms, steps))
+        starts_and_stops = script_rows(self._start_and_stop_agents(at_ms, pod_changes))
         stalls = self._block_agents_on_full_nodes(at_ms, platform)
-        self.pool.add_actions(np.concatenate([starts_and_stops, stalls]))
+        self.pool.add_actions(np.concatenate([starts_and_stops, stalls.as_actions()]))
 
         self.pool.run_until(at_s + 1)
         return self.observer.catch_up(at_s + 1.0, self.process_states[: self.members_started])
@@ -72,16 +88,17 @@ class PodAgents:
     def packets_by_pod_row(self, platform: Platform) -> NDArray[np.float64]:
         """Return the packets that each pod's agent sent and received in the last second."""
         members = SERVER_COUNT + platform.pods.number
-        sent = self.pool.packets_sent_by(np.minimum(members, self.members_max - 1))
-        # An agent receives as many packets as it sends, and one that is left out has none.
-        return np.where(members < self.members_max, 2.0 * sent, 0.0)
+        has_agent = members < self.members_max
+
+        # An agent receives as many packets as it sends.
+        packets = np.zeros(len(members))
+        packets[has_agent] = 2.0 * self.pool.packets_sent_in_last_run(members[has_agent])
+        return packets
 
     def pool_samples(self) -> dict[str, int]:
-        """Return the value of each series about the pool, as the observer lists it now."""
         return self.observer.samples(self.process_states[: self.members_started])
 
     def caveats(self) -> Iterator[str]:
-        """Yield a sentence for each thing that the pool has left out in this run."""
         if isinstance(self.pool, ThinnedPool):
             yield (
                 f"Gossip is approximated: one member in {self.pool.scale} is simulated, "
@@ -94,34 +111,34 @@ class PodAgents:
                 f"{self.agents_left_out:,} agents of replaced pods are missing in it."
             )
 
-    def _update_processes(self, at_ms: int, steps: Iterable[PodStep]) -> list[ScriptAction]:
+    def _start_and_stop_agents(
+        self, at_ms: int, pod_changes: Iterable[PodTransition]
+    ) -> list[ScriptAction]:
         """Update `process_states` for the changed pods, and return the matching actions."""
         actions = []
-        for step in steps:
-            member = SERVER_COUNT + step.pod
+        for change in pod_changes:
+            member = SERVER_COUNT + change.pod
             if member >= self.members_max:
-                if step.new_state == "started":
+                if change.event is PodEvent.STARTED:
                     self.agents_left_out += 1
                 continue
 
-            if step.new_state == "started":
+            has_process = self.process_states[member] != PROCESS_GONE
+            if change.event is PodEvent.STARTED:
                 self.process_states[member] = PROCESS_RUNNING
                 self.members_started = max(self.members_started, member + 1)
-                server = step.pod % SERVER_COUNT
-                actions.append(ScriptAction(at_ms, script.START, member, server))
-            elif step.new_state == "stopping" and self.process_states[member] != PROCESS_GONE:
+                join_through = change.pod % SERVER_COUNT
+                actions.append(ScriptAction(at_ms, script.START, member, join_through))
+            elif change.event is PodEvent.SIGNALLED and has_process:
                 self.process_states[member] = PROCESS_LEAVING
                 actions.append(ScriptAction(at_ms, script.LEAVE, member))
-            elif step.new_state == "deleted" and self.process_states[member] != PROCESS_GONE:
+            elif change.event is PodEvent.DELETED and has_process:
                 self.process_states[member] = PROCESS_GONE
                 actions.append(ScriptAction(at_ms, script.KILL, member))
         return actions
 
-    def _block_agents_on_full_nodes(self, at_ms: int, platform: Platform) -> NDArray[np.int64]:
-        """Return the actions that let each agent on a full node wait for the CPU.
-
-        After its wait, an agent runs for the rest of that second.
-        """
+    def _block_agents_on_full_nodes(self, at_ms: int, platform: Platform) -> AgentStalls:
+        """Let each agent on a full node wait for the CPU, and then run until the second ends."""
         pods = platform.pods
         rows = pods.rows_in_state(STARTING, RUNNING, EVICTED, STOPPING)
         is_on_full_node = platform.nodes.is_full[pods.node[rows]]
@@ -130,30 +147,26 @@ class PodAgents:
         members = members[members < self.members_max]
         members = members[self.blocked_until_ms[members] <= at_ms]  # The others still wait.
 
-        actions = draw_cpu_stalls(members, np.full(len(members), at_ms), self.costs, self.rng)
-        self.blocked_until_ms[members] = actions[:, script.ARGUMENT]
-        return actions
+        stalls = draw_cpu_stalls(members, np.full(len(members), at_ms), self.costs, self.rng)
+        self.blocked_until_ms[members] = stalls.end_ms
+        return stalls
 
 
 def draw_cpu_stalls(
-    members: NDArray[np.int64], at_ms: NDArray[np.int64], costs: Costs, rng: np.random.Generator
-) -> NDArray[np.int64]:
-    """Return actions that block each member from its `at_ms` on, for a log-normal time.
-
-    Each is a row with the fields of a `ScriptAction`, such as (5000, BLOCK, 7, 5312).
-    """
+    members: NDArray[np.int64], begin_ms: NDArray[np.int64], costs: Costs, rng: np.random.Generator
+) -> AgentStalls:
+    """Draw a log-normal wait for each member's next turn on the CPU."""
     waits_ms = costs.turn_ms * rng.lognormal(0, costs.turn_spread, len(members))
-    until_ms = at_ms + np.ceil(waits_ms).astype(np.int64)
-    return np.stack([at_ms, np.full(len(members), script.BLOCK), members, until_ms], axis=1)
+    return AgentStalls(members, begin_ms, end_ms=begin_ms + np.ceil(waits_ms).astype(np.int64))
 
 
 def _pool_size(pods: int, duration_s: int) -> PoolSize:
     """Return a size with room for every pod that the run can create, as far as memory allows."""
-    members = SERVER_COUNT + pods
+    initial_members = SERVER_COUNT + pods
     generations = 1 + math.ceil(duration_s / POD_REPLACEMENT_S)
 
     # Of a large pool, only one member in `thinning_factor` is simulated and takes memory.
-    agents_max = thinning_factor(members) * (MEMBERS_MAX - SERVER_COUNT)
+    agents_max = thinning_factor(initial_members) * (SIMULATED_MEMBERS_MAX - SERVER_COUNT)
     members_max = SERVER_COUNT + min(pods * generations, agents_max)
     log_rows = min(LOG_ENTRIES_PER_MEMBER * members_max, LOG_ENTRIES_MAX)
-    return PoolSize(members, members_max, log_rows)
+    return PoolSize(initial_members, members_max, log_rows)

@@ -7,8 +7,7 @@ Consul has no leader or answers too late, the old configuration stays in use.
 For example, a single change at second 10 is rendered at second 11. If there is a change in every
 second from 10 on, the first render is at second 13.
 
-Sources: manifests/core/balancer-config.yaml (the wait); consul-template's configuration
-(block_query_wait of 60 s, retries without jitter).
+Source: manifests/core/balancer-config.yaml (the wait).
 """
 
 from dataclasses import dataclass, field
@@ -18,8 +17,8 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.consul import ConsulServers
 
-TEMPLATE_WAIT_S_MIN = 1
-TEMPLATE_WAIT_S_MAX = 3
+TEMPLATE_QUIET_S = 1
+TEMPLATE_DEADLINE_S = 3
 QUERY_TIMEOUT_MS = 5_000.0
 """A query of the template has the same time-out as the lab's probe of the catalog."""
 
@@ -39,8 +38,8 @@ class _TemplateWait:
     def is_over(self, at_s: int) -> bool:
         if self.began_s is None:
             return False
-        is_quiet = at_s - self.last_change_s >= TEMPLATE_WAIT_S_MIN
-        return is_quiet or at_s - self.began_s >= TEMPLATE_WAIT_S_MAX
+        is_quiet = at_s - self.last_change_s >= TEMPLATE_QUIET_S
+        return is_quiet or at_s - self.began_s >= TEMPLATE_DEADLINE_S
 
 
 @dataclass(slots=True)
@@ -49,14 +48,13 @@ class BalancerModel:
 
     backends: NDArray[np.bool_]  # This says for each pod number whether the balancer uses the pod.
     in_sync_at_s: float = 0.0  # The backends last matched the catalog at this time.
-    answered_at_s: float = 0.0  # The template last got an answer from Consul at this time.
-    renders: int = 1
+    template_answered_at_s: float = 0.0  # Deploys are delayed by the time since then.
+    renders: int = 1  # The initial configuration counts too.
     differences: int = 0  # This many pods are only in the balancer, or only in the catalog.
     _last_answer: NDArray[np.bool_] | None = None
     _wait: _TemplateWait = field(default_factory=_TemplateWait)
 
     def simulate_second(self, at_s: int, servers: ConsulServers) -> None:
-        """Let the template query Consul, and render a new configuration if its wait is over."""
         passing = servers.catalog.passing_instances(at_s)
         self.backends = _pad_for_new_pods(self.backends, len(passing))
 
@@ -64,6 +62,7 @@ class BalancerModel:
         is_answered = read_ms is not None and read_ms <= QUERY_TIMEOUT_MS
         if is_answered:
             self._receive_answer(at_s, passing)
+            self._render_if_due(at_s, passing)
 
         self.differences = int((passing != self.backends).sum())
         if is_answered and self.differences == 0:
@@ -79,8 +78,9 @@ class BalancerModel:
             if not np.array_equal(passing, last_answer):
                 self._wait.note_change(at_s)
         self._last_answer = passing
-        self.answered_at_s = at_s
+        self.template_answered_at_s = at_s
 
+    def _render_if_due(self, at_s: int, passing: NDArray[np.bool_]) -> None:
         if self._wait.is_over(at_s):
             self.backends = passing.copy()
             self.renders += 1

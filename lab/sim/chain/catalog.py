@@ -35,28 +35,35 @@ class Catalog:
     def __init__(self, pods: int, pods_max: int) -> None:
         """Start with `pods` pods whose checks all pass, and with room for `pods_max`."""
         self.pods_max = pods_max
-        self.known_pods = pods  # The servers have not heard of this or a higher number.
+        self.known_pod_count = pods  # This is one more than the highest pod number seen.
         self.reconcile_queue = deque[int]()
 
         # Gossip lists each pod's agent as alive, or as gone, which means failed or left.
-        self.gossip_alive = np.arange(pods_max) < pods
-        self.gossip_gone = np.zeros(pods_max, bool)
-        self.gossip_left = np.zeros(pods_max, bool)
+        self.is_alive_in_gossip = np.arange(pods_max) < pods
+        self.is_gone_in_gossip = np.zeros(pods_max, bool)
+        self.has_left_gossip = np.zeros(pods_max, bool)
 
-        # The catalog has the agent's serfHealth check, and from when the service's check passes.
-        self.is_alive = self.gossip_alive.copy()
-        self.is_critical = np.zeros(pods_max, bool)
-        self.passing_from_s = np.where(self.gossip_alive, 0.0, NEVER_S)
+        # The catalog's copy of that is the agent's serfHealth check: passing, or critical.
+        self.is_alive_in_catalog = self.is_alive_in_gossip.copy()
+        self.is_gone_in_catalog = np.zeros(pods_max, bool)
+        self.passing_from_s = np.where(self.is_alive_in_gossip, 0.0, NEVER_S)  # The service's check
+
+    def note_pod(self, pod: int) -> None:
+        self.known_pod_count = max(self.known_pod_count, pod + 1)
+
+    def set_passing_from(self, pod: int, from_s: float) -> None:
+        """Set when the pod's service begins to pass its check. NEVER_S ends that."""
+        self.passing_from_s[pod] = from_s
 
     def queue_gossip_change(self, pod: int, state: str) -> None:
         """Tell the leader that gossip lists a pod's agent as "alive", "failed" or "left"."""
-        if not 0 <= pod < self.pods_max:  # The servers themselves have negative numbers.
+        if pod >= self.pods_max:
             return
 
-        self.known_pods = max(self.known_pods, pod + 1)
-        self.gossip_alive[pod] = state == "alive"
-        self.gossip_gone[pod] = state != "alive"
-        self.gossip_left[pod] = state == "left"
+        self.note_pod(pod)
+        self.is_alive_in_gossip[pod] = state == "alive"
+        self.is_gone_in_gossip[pod] = state != "alive"
+        self.has_left_gossip[pod] = state == "left"
         if len(self.reconcile_queue) < RECONCILE_QUEUE_SIZE:
             self.reconcile_queue.append(pod)
 
@@ -64,23 +71,21 @@ class Catalog:
         """Run the leader's loop for one second, and count its writes, which take `write_s` each."""
         time_left_s = 1.0
         if at_s % RECONCILE_INTERVAL_S == 0:
-            time_left_s -= SCAN_PER_MEMBER_S * self.known_pods
+            time_left_s -= SCAN_PER_MEMBER_S * self.known_pod_count
             self._queue_missed_changes()
 
         writes = 0
         while self.reconcile_queue and time_left_s > EPSILON:
             pod = self.reconcile_queue.popleft()
-            is_alive = self.gossip_alive[pod]
-            is_gone = self.gossip_gone[pod]
-            if self.is_alive[pod] != is_alive or self.is_critical[pod] != is_gone:
-                self.is_alive[pod] = is_alive
-                self.is_critical[pod] = is_gone
+            if self._is_out_of_date(pod):
+                self.is_alive_in_catalog[pod] = self.is_alive_in_gossip[pod]
+                self.is_gone_in_catalog[pod] = self.is_gone_in_gossip[pod]
                 time_left_s -= write_s
                 writes += 1
         return writes
 
     def count_alive_agents(self) -> int:
-        return int(self.gossip_alive[: self.known_pods].sum())
+        return int(self.is_alive_in_gossip[: self.known_pod_count].sum())
 
     def passing_instances(self, at_s: float) -> NDArray[np.bool_]:
         """Return for each known pod whether its service check passes, and no node check fails.
@@ -88,21 +93,26 @@ class Catalog:
         An agent registers its service itself, so a new instance does not wait for the leader's
         loop (consul agent/local/state.go syncService, agent/health_endpoint.go filterNonPassing).
         """
-        service_passes = self.passing_from_s[: self.known_pods] <= at_s
-        return np.asarray(service_passes & ~self.is_critical[: self.known_pods])
+        service_passes = self.passing_from_s[: self.known_pod_count] <= at_s
+        return np.asarray(service_passes & ~self.is_gone_in_catalog[: self.known_pod_count])
 
     def pod_states(self, at_s: int) -> NDArray[np.int8]:
         """Return the state of each known pod as a client's query sees it."""
-        is_critical = self.is_critical[: self.known_pods]
-        states = np.full(self.known_pods, NOT_SERVING, np.int8)
+        states = np.full(self.known_pod_count, NOT_SERVING, np.int8)
         states[self.passing_instances(at_s)] = SERVING
-        states[is_critical] = FAILED
-        states[is_critical & self.gossip_left[: self.known_pods]] = LEFT
+
+        gone = np.flatnonzero(self.is_gone_in_catalog[: self.known_pod_count])
+        states[gone] = np.where(self.has_left_gossip[gone], LEFT, FAILED)
         return states
+
+    def _is_out_of_date(self, pods: int | slice) -> NDArray[np.bool_]:
+        alive_differs = self.is_alive_in_catalog[pods] != self.is_alive_in_gossip[pods]
+        gone_differs = self.is_gone_in_catalog[pods] != self.is_gone_in_gossip[pods]
+        return np.asarray(alive_differs | gone_differs)
 
     def _queue_missed_changes(self) -> None:
         """Make the full pass, which queues every pod on which gossip and the catalog disagree."""
-        differs = (self.gossip_alive != self.is_alive) | (self.gossip_gone != self.is_critical)
+        out_of_date = np.flatnonzero(self._is_out_of_date(slice(self.known_pod_count)))
         queued = set(self.reconcile_queue)
-        missed = [pod for pod in np.flatnonzero(differs).tolist() if pod not in queued]
+        missed = [pod for pod in out_of_date.tolist() if pod not in queued]
         self.reconcile_queue.extend(missed)

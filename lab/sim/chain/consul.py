@@ -10,9 +10,8 @@ twice its idle time. With u = 2,000, the backlog is 2 s long after two seconds, 
 its lease, and there are no answers until the next one is elected. All requests also wait behind the
 answers to blocking queries (queries.py).
 
-Source: consul agent/ae/ae.go (an agent's own writes). Raft's timers are the defaults with
-raft_multiplier 1, as in production: heartbeat and election take 1 s. The lab's servers have twice
-that.
+The model has raft's timers for production (raft_multiplier 1), not the lab's, which are twice as
+long. Source: consul agent/ae/ae.go (an agent's own writes).
 """
 
 from collections.abc import Iterable
@@ -20,14 +19,14 @@ from collections.abc import Iterable
 import numpy as np
 
 from lab.sim.chain.catalog import NEVER_S, Catalog
-from lab.sim.chain.lifecycle import PodStep
+from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.queries import QueryQueue
 
 HEALTH_CHECK_INTERVAL_S = 10.0
 """A pod's health check runs this often (manifests/workload/app.yaml)."""
 WRITES_PER_JOIN = 3
-"""A new agent writes its node, service and check. Anti-entropy makes at least 2 to 4 writes."""
+"""A new agent makes one write each for its node, its service and its check."""
 COORDINATE_INTERVAL_S = 15.0
 COORDINATE_BATCH_SIZE = 128
 """Each agent sends its network coordinate at that interval, and the servers write at most one batch
@@ -56,20 +55,23 @@ class ConsulServers:
         self.write_backlog = 0.0  # Raft has not committed these writes yet.
         self.leaderless_until_s = 0.0
         self.leader_changes = 0
-        self._join_writes = 0.0
+        self._join_writes = 0.0  # Unlike clients' writes, these are kept until there is a leader.
 
     def simulate_second(
         self,
         at_s: int,
         gossip_changes: Iterable[tuple[int, str]],
-        pod_steps: Iterable[PodStep],
+        pod_changes: Iterable[PodTransition],
         client_writes: float,
     ) -> None:
-        """Simulate one second. A change of gossip is a pod and its state, such as (7, "failed")."""
+        """Update the catalog, commit writes, and wake the queries for the pods that have changed.
+
+        A change of gossip is a pod and its state, such as (7, "failed").
+        """
         for pod, state in gossip_changes:
             self.catalog.queue_gossip_change(pod, state)
-        for step in pod_steps:
-            self._apply_pod_step(at_s, step)
+        for change in pod_changes:
+            self._apply_pod_change(at_s, change)
 
         if self.is_leaderless(at_s):
             self.writes_per_s = 0.0
@@ -99,31 +101,40 @@ class ConsulServers:
             return None
         return self._draw_latency_ms(self.costs.server_read_ms, self.costs.server_read_spread)
 
+    def draw_transaction_ms(self, at_s: float, own_ms: float, write_count: int) -> float | None:
+        """Return a client's own time plus that of its writes in a row, or None without a leader."""
+        writes_ms = []
+        for _ in range(write_count):
+            write_ms = self.draw_write_ms(at_s)
+            if write_ms is None:
+                return None
+            writes_ms.append(write_ms)
+
+        # Each latency includes the whole queue of queries, which in fact drains meanwhile.
+        return own_ms + sum(writes_ms) - self.queries.saved_by_draining_ms(write_count)
+
     def _draw_latency_ms(self, median_ms: float, spread: float) -> float:
         return median_ms * float(self.rng.lognormal(0, spread)) + self.extra_latency_ms()
 
-    def _apply_pod_step(self, at_s: int, step: PodStep) -> None:
-        """Let a service pass from its first check after the pod runs, until the pod is stopped."""
-        catalog = self.catalog
-        if step.pod >= catalog.pods_max:
+    def _apply_pod_change(self, at_s: int, change: PodTransition) -> None:
+        """Count a new agent's writes, and let a service pass from its first check until it ends."""
+        if change.pod >= self.catalog.pods_max:
             return
-        catalog.known_pods = max(catalog.known_pods, step.pod + 1)
+        self.catalog.note_pod(change.pod)
 
-        if step.new_state == "started":
+        if change.event is PodEvent.STARTED:
             self._join_writes += WRITES_PER_JOIN
-        elif step.new_state == "running":
+        elif change.event is PodEvent.RUNNING:
             first_check_s = float(self.rng.uniform(0, HEALTH_CHECK_INTERVAL_S))
-            catalog.passing_from_s[step.pod] = at_s + first_check_s
-        elif step.new_state in ("stopping", "deleted"):
-            catalog.passing_from_s[step.pod] = NEVER_S
+            self.catalog.set_passing_from(change.pod, at_s + first_check_s)
+        elif change.event in (PodEvent.SIGNALLED, PodEvent.DELETED):
+            self.catalog.set_passing_from(change.pod, NEVER_S)
 
     def _commit_writes(self, at_s: int, client_writes: float) -> None:
-        """Give raft this second's writes, and start an election if its backlog gets too long."""
         write_s = self.costs.write_ms / 1000 + self.extra_latency_ms() / 1000
         reconcile_writes = self.catalog.reconcile(at_s, write_s)
-        coordinates = self.catalog.count_alive_agents() / COORDINATE_INTERVAL_S
-        batch_writes = min(COORDINATE_BATCH_SIZE, coordinates) / COORDINATE_BATCH_SIZE
-        self.writes_per_s = reconcile_writes + self._join_writes + batch_writes + client_writes
+        agent_writes = reconcile_writes + self._join_writes + self._coordinate_writes_per_s()
+        self.writes_per_s = agent_writes + client_writes
         self._join_writes = 0.0
 
         capacity_per_s = self.costs.raft_writes_per_s
@@ -131,4 +142,9 @@ class ConsulServers:
         if self.write_backlog / capacity_per_s > LEADER_LOST_AFTER_S:
             self.leaderless_until_s = at_s + ELECTION_DURATION_S
             self.leader_changes += 1
-            self.write_backlog = 0.0
+            self.write_backlog = 0.0  # The uncommitted writes fail with their leader.
+
+    def _coordinate_writes_per_s(self) -> float:
+        """Return how often a batch of coordinates fills up: 0.5 times a second for 960 agents."""
+        coordinates_per_s = self.catalog.count_alive_agents() / COORDINATE_INTERVAL_S
+        return min(1.0, coordinates_per_s / COORDINATE_BATCH_SIZE)

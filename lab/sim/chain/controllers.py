@@ -5,6 +5,9 @@ toleration, and the scheduler places replacements on the Ready nodes. For exampl
 period of 12 s and a toleration of 10 s, a node that last renewed its lease at second 101 becomes
 NotReady at the controller's check of second 114, and loses its pods at second 124.
 
+Only a posted status makes the node Ready again. A renewed lease comes earlier, and shows that the
+kubelet reaches the API server, so from then on it stops the pods that were evicted meanwhile.
+
 Nodes are indices into the arrays of `AppNodes`, and pods are *rows* of those of `Pods`.
 """
 
@@ -14,10 +17,13 @@ from dataclasses import dataclass
 import numpy as np
 from numpy.typing import NDArray
 
-from lab.sim.chain.lifecycle import NodeChange, PodLifecycle
+from lab.sim.chain.lifecycle import PodLifecycle
 from lab.sim.chain.nodes import AppNodes, KubeletReports
 from lab.sim.chain.parameters import Timers
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, RUNNING, STARTING, Pods
+
+PLACED_STATES = (CREATING, STARTING, RUNNING)
+"""In these states, a pod has a node and is not ending."""
 
 
 @dataclass(slots=True)
@@ -33,7 +39,7 @@ class Controllers:
 
     def scale_deployment(self, wanted: int) -> None:
         """Add pods, or end the youngest ones, until the Deployment has the wanted number."""
-        oldest_first = self.pods.rows_in_state(PENDING, CREATING, STARTING, RUNNING)
+        oldest_first = self.pods.rows_in_state(PENDING, *PLACED_STATES)
         if len(oldest_first) < wanted:
             self.lifecycle.create(wanted - len(oldest_first))
         for row in oldest_first[wanted:]:
@@ -51,7 +57,6 @@ class Controllers:
         self._schedule_pending_pods()
 
     def _stop_evicted_pods(self, renewed_nodes: NDArray[np.int64]) -> None:
-        """Stop the evicted pods on these nodes, whose kubelets have now learned of the eviction."""
         evicted = self.pods.rows_in_state(EVICTED)
         for row in evicted[np.isin(self.pods.node[evicted], renewed_nodes)]:
             self.lifecycle.terminate(row)
@@ -60,14 +65,14 @@ class Controllers:
         was_ready = self.nodes.ready[posted_nodes]
         for node in posted_nodes[~was_ready]:
             self.nodes.ready[node] = True
-            self.lifecycle.changes.append(NodeChange(self.nodes.names[node], ready="True"))
+            self.lifecycle.report_node(int(node), ready="True")
 
     def _mark_not_ready(self, at_s: float) -> None:
         is_silent = at_s - self.nodes.renewed_at_s > self.timers.grace_s
         for node in np.flatnonzero(self.nodes.ready & is_silent):
             self.nodes.ready[node] = False
             self.nodes.lost_at_s[node] = at_s
-            self.lifecycle.changes.append(NodeChange(self.nodes.names[node], ready="Unknown"))
+            self.lifecycle.report_node(int(node), ready="Unknown")
 
     def _evict_pods(self, at_s: float) -> None:
         """Replace the pods of the nodes that have been NotReady for the whole toleration."""
@@ -75,7 +80,7 @@ class Controllers:
         if not is_due.any():
             return
 
-        placed = self.pods.rows_in_state(CREATING, STARTING, RUNNING)
+        placed = self.pods.rows_in_state(*PLACED_STATES)
         evicted = placed[is_due[self.pods.node[placed]]]
         for row in evicted:
             self.lifecycle.evict(row)
@@ -89,7 +94,7 @@ class Controllers:
         if not len(pending) or not self.nodes.ready.any():
             return
 
-        placed = self.pods.rows_in_state(CREATING, STARTING, RUNNING)
+        placed = self.pods.rows_in_state(*PLACED_STATES)
         pod_counts = np.bincount(self.pods.node[placed], minlength=len(self.nodes.names))
         ready_nodes = np.flatnonzero(self.nodes.ready)
         emptiest_first = [(int(pod_counts[node]), int(node)) for node in ready_nodes]

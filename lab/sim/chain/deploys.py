@@ -10,22 +10,25 @@ Sources: lab/probes/deploys.py (steps and times), manifests/core/balancer-config
 
 from collections import Counter
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple, get_args
 
 import numpy as np
 
-from lab.sim.chain.balancer import TEMPLATE_WAIT_S_MAX, TEMPLATE_WAIT_S_MIN, BalancerModel
+from lab.sim.chain.balancer import TEMPLATE_DEADLINE_S, TEMPLATE_QUIET_S, BalancerModel
 from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.vault import LOGIN_WRITES, VaultModel
 
-DEPLOY_STEPS = ("token", "register", "serve", "deregister", "revoke")
+DeployStep = Literal["token", "register", "serve", "deregister", "revoke"]
+DEPLOY_STEPS = get_args(DeployStep)
 """The probe counts the failures of each step. In the model, only the first three can fail."""
 DEPLOY_INTERVAL_S = 4
+"""The simulation runs a deploy this often (world.py)."""
 DEPLOY_TIMEOUT_MS = 15_000.0
 STEP_TIMEOUT_MS = 5_000.0
 POLL_INTERVAL_MS = 250.0
 WRITES_PER_DEPLOY = LOGIN_WRITES + 4
-"""After the login, a deploy writes to Consul to register, to deregister, and twice to revoke."""
+"""After the login, a deploy writes to Consul to register, to deregister, and twice to revoke.
+services.py counts these writes as load on Consul."""
 
 
 class DeployResult(NamedTuple):
@@ -37,7 +40,7 @@ class DeployResult(NamedTuple):
 
 @dataclass(slots=True)
 class Deploys:
-    """Runs one deploy after the other, and counts the failures by step."""
+    """Simulates single deploys, and counts the failures by step."""
 
     rng: np.random.Generator
     failures_by_step: Counter[str] = field(default_factory=Counter)
@@ -55,14 +58,15 @@ class Deploys:
             return self._fail_at("register")
         servers.queries.note_deploy()
 
-        template_ms = 1000 * float(self.rng.uniform(TEMPLATE_WAIT_S_MIN, TEMPLATE_WAIT_S_MAX))
-        unanswered_ms = 1000 * max(0.0, at_s - balancer.answered_at_s)
+        template_ms = 1000 * float(self.rng.uniform(TEMPLATE_QUIET_S, TEMPLATE_DEADLINE_S))
+        # consul-template is assumed to stay cut off from Consul for as long as it has been so far.
+        template_staleness_ms = 1000 * max(0.0, at_s - balancer.template_answered_at_s)
         mean_poll_ms = POLL_INTERVAL_MS / 2
-        took_ms = login_ms + register_ms + template_ms + unanswered_ms + mean_poll_ms
+        took_ms = login_ms + register_ms + template_ms + template_staleness_ms + mean_poll_ms
         if took_ms > DEPLOY_TIMEOUT_MS:
             return self._fail_at("serve")
         return DeployResult(took_ms)
 
-    def _fail_at(self, step: str) -> DeployResult:
+    def _fail_at(self, step: DeployStep) -> DeployResult:
         self.failures_by_step[step] += 1
         return DeployResult(None, f"failed at {step}: no answer, or too late")

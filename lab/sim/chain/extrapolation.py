@@ -1,20 +1,19 @@
-"""Derives what the observer sees of the agents that a thinned gossip pool does not simulate.
+"""Extends the results of a sample of simulated Consul agents to the agents that are not simulated.
 
-A *thinned* pool simulates one member of every k. The *observer* is the Consul server whose member
-list is reported. When it marks a simulated member wrongly, or learns that it joined or left, the
-same happens to k - 1 others on average. These are drawn at random, among the agents with the same
-process state and the same status in its list. If there are too few, the rest follow later.
-For example, with k = 10, a running agent that is marked as failed takes nine others with it.
+A large gossip pool simulates only one member in `scale`. Each member has a *process state*, which
+says what it really does, and a *status* in the member list that the run reports, such as DEAD.
 
-Corrections work differently: other members are corrected until their share of wrong statuses is no
-larger than among the simulated ones. Shares are compared instead of numbers, because processes may
-start and end between a mistake and its correction. If 1 % of the simulated running agents are still
-listed as failed, then 45 of 4,500 other running agents may be, and any more are listed as alive.
+Most changes of a simulated member's status are *repeated* on `scale` - 1 random unsimulated members
+with the same process state and status. With a scale of 10, a running agent that is marked as DEAD
+takes nine others with it. If there are fewer than nine, the missing repeats follow later.
+
+A *correction* of a wrong status is not repeated, because processes may start and end between a
+mistake and its correction. Instead, the shares of wrong statuses are matched. If 1 % of the
+simulated running agents are DEAD, all but 45 of 4,500 unsimulated ones are corrected to ALIVE.
 """
 
 import math
 from collections import Counter
-from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
@@ -24,7 +23,6 @@ from numpy.typing import NDArray
 from lab.sim.gossip.state import ALIVE, DEAD
 
 PROCESS_GONE, PROCESS_RUNNING, PROCESS_LEAVING = range(3)
-"""These states say what an agent really does. Its *status* is what the observer believes."""
 
 
 class Transition(NamedTuple):
@@ -35,73 +33,74 @@ class Transition(NamedTuple):
     new_status: int
 
 
-CORRECTIONS = (Transition(PROCESS_RUNNING, DEAD, ALIVE), Transition(PROCESS_GONE, ALIVE, DEAD))
-"""With these transitions, the observer corrects a wrong status."""
+CORRECTIONS = (
+    Transition(PROCESS_RUNNING, old_status=DEAD, new_status=ALIVE),  # An accusation is refuted.
+    Transition(PROCESS_GONE, old_status=ALIVE, new_status=DEAD),  # An end is detected.
+)
 
 
 @dataclass(slots=True)
 class StatusExtrapolator:
     """Repeats the changes of simulated members on members that are not simulated."""
 
-    scale: int  # This is k, the number of members that each simulated one represents.
-    is_unsimulated: NDArray[np.bool_]
+    scale: int
+    is_simulated: NDArray[np.bool_]  # This has an entry for each member.
     rng: np.random.Generator
-    pending: Counter[Transition] = field(default_factory=Counter)  # These are still to be drawn.
+    pending_repeats: Counter[Transition] = field(default_factory=Counter)
 
     def record_status_change(self, process_state: int, old_status: int, new_status: int) -> None:
-        """Record that the observer has changed the status of a simulated member."""
         transition = Transition(process_state, old_status, new_status)
         if old_status != new_status and transition not in CORRECTIONS:
-            self.pending[transition] += self.scale - 1
+            self.pending_repeats[transition] += self.scale - 1
 
     def draw_status_changes(
         self, process_states: NDArray[np.int8], statuses: NDArray[np.int8]
-    ) -> Iterator[tuple[int, int]]:
-        """Yield members that are not simulated, each with its new status.
+    ) -> list[tuple[int, int]]:
+        """Return unsimulated members, each with its new status, in the order of the changes.
 
-        Both arrays have an entry for each member that has started so far. The caller must update
-        `statuses` before it takes the next change, because later draws depend on that.
+        Both arrays have an entry for each member that has started so far.
         """
-        is_unsimulated = self.is_unsimulated[: len(statuses)]
+        statuses = statuses.copy()  # Each draw must see the changes of the earlier ones.
+        changes = []
 
-        for transition, count in sorted(self.pending.items()):
+        # The repeats are sorted so that their draws do not depend on the order of recording.
+        for transition in (*sorted(self.pending_repeats), *CORRECTIONS):
             is_in_state = process_states == transition.process_state
-            is_candidate = is_unsimulated & is_in_state & (statuses == transition.old_status)
-            members = self._draw_members(is_candidate, count)
-            self.pending[transition] -= len(members)
-            for member in members:
-                yield member, transition.new_status
-            if self.pending[transition] == 0:
-                del self.pending[transition]
+            is_candidate = is_in_state & (statuses == transition.old_status)
+            if transition in CORRECTIONS:
+                members = self._draw_corrections(is_in_state, is_wrong=is_candidate)
+            else:
+                members = self._draw_repeats(transition, is_candidate)
 
-        for correction in CORRECTIONS:
-            is_in_state = process_states == correction.process_state
-            is_wrong = is_in_state & (statuses == correction.old_status)
-            for member in self._draw_members_to_correct(is_in_state, is_wrong, is_unsimulated):
-                yield member, correction.new_status
+            statuses[members] = transition.new_status
+            changes += [(member, transition.new_status) for member in members]
+        return changes
 
-    def _draw_members_to_correct(
-        self,
-        is_in_state: NDArray[np.bool_],
-        is_wrong: NDArray[np.bool_],
-        is_unsimulated: NDArray[np.bool_],
+    def _draw_repeats(self, transition: Transition, is_candidate: NDArray[np.bool_]) -> list[int]:
+        members = self._draw_unsimulated(is_candidate, self.pending_repeats[transition])
+        self.pending_repeats[transition] -= len(members)
+        if self.pending_repeats[transition] == 0:
+            del self.pending_repeats[transition]
+        return members
+
+    def _draw_corrections(
+        self, is_in_state: NDArray[np.bool_], is_wrong: NDArray[np.bool_]
     ) -> list[int]:
         """Draw wrongly listed members, until the share left wrong matches the simulated ones'."""
-        is_candidate = is_wrong & is_unsimulated
-        if not is_candidate.any():
+        if not is_wrong.any():
             return []
 
-        is_simulated = ~is_unsimulated
-        simulated_count = _count(is_in_state & is_simulated)
-        wrong_share = _count(is_wrong & is_simulated) / max(1, simulated_count)
-        allowed = math.ceil(wrong_share * _count(is_in_state & is_unsimulated))
-        return self._draw_members(is_candidate, _count(is_candidate) - allowed)
+        is_simulated = self.is_simulated[: len(is_wrong)]
+        wrong_share = _count(is_wrong & is_simulated) / max(1, _count(is_in_state & is_simulated))
+        allowed_wrong = math.ceil(wrong_share * _count(is_in_state & ~is_simulated))
+        excess = max(0, _count(is_wrong & ~is_simulated) - allowed_wrong)
+        return self._draw_unsimulated(is_wrong, excess)
 
-    def _draw_members(self, is_candidate: NDArray[np.bool_], count: int) -> list[int]:
-        """Return `count` random candidates in the order of their numbers, or all there are."""
-        candidates = np.flatnonzero(is_candidate)
+    def _draw_unsimulated(self, is_candidate: NDArray[np.bool_], count: int) -> list[int]:
+        """Return `count` random unsimulated candidates in ascending order, or all there are."""
+        candidates = np.flatnonzero(is_candidate & ~self.is_simulated[: len(is_candidate)])
         count = min(count, len(candidates))
-        if count <= 0:
+        if count == 0:
             return []
         return sorted(self.rng.choice(candidates, count, replace=False).tolist())
 

@@ -1,8 +1,8 @@
 """Draws the latencies of users' requests, of reads through Consul agents, and of the runtime.
 
 Each latency is log-normal. Its median and spread are higher on a node that is *full*, or at its CPU
-limit. The distribution is assumed, not derived: a process on a throttled node waits many times, and
-none of these waits is known.
+limit; those fields of `Costs` begin with `starved_`. The distribution is assumed, not derived: a
+process on a throttled node waits many times, and none of these waits is known.
 """
 
 from dataclasses import dataclass, field
@@ -17,8 +17,7 @@ from lab.sim.chain.sharing import Floats
 
 REQUESTS_CSV_HEADER = "at_s,profile,name,latency_ms,status,error"
 REQUESTS_WRITTEN_MAX = 60
-"""At most this many requests of a kind are recorded per second. That is all of them at the lab's
-size, and a sample in larger runs."""
+"""Only the first requests of a kind in each second are recorded. At the lab's size, that is all."""
 REQUEST_TIMEOUT_MS = 10_000.0
 """Reads and users' requests time out after this long (lab/probes/table.py, loadtests/shared.py)."""
 
@@ -47,7 +46,7 @@ class Latencies:
         rows = self.platform.pods.rows_in_state(RUNNING)
         if not len(rows):
             return None
-        if self._is_random_pod_starved(rows):
+        if self.platform.nodes.is_full[self._draw_node(rows)]:
             return self._draw_ms(self.costs.starved_read_ms, self.costs.starved_read_spread)
         return self._draw_ms(self.costs.read_ms, self.costs.read_spread)
 
@@ -56,12 +55,11 @@ class Latencies:
         rows = self.platform.page_pod_rows()
         if not len(rows):
             return None
-        if self._is_random_pod_starved(rows):
+        if self.platform.nodes.is_full[self._draw_node(rows)]:
             return self._draw_ms(self.costs.starved_page_ms, self.costs.starved_page_spread)
         return self._draw_ms(self.costs.page_ms, self.costs.page_spread)
 
     def draw_cri_ms(self, node: int) -> float:
-        """Return the latency of a call to a node's container runtime."""
         if self.platform.nodes.is_full[node]:
             return self._draw_ms(self.costs.starved_cri_ms, self.costs.starved_cri_spread)
         return self._draw_ms(self.costs.cri_ms, self.costs.cri_spread)
@@ -73,33 +71,36 @@ class Latencies:
             latencies_ms = self._draw_request_latencies_ms(batch.pod_rows, recorded)
             results = [_format_result(ms, has_route=batch.has_route) for ms in latencies_ms]
         else:
-            results = [",0,connection refused"] * recorded
+            results = [_format_columns("", status=0, error="connection refused")] * recorded
 
         for number, result in enumerate(results):
             sent_s = at_s + number / batch.size
             self.request_lines.append(f"{sent_s:.3f},{batch.profile},{batch.name},{result}")
 
     def _draw_request_latencies_ms(self, rows: PodRows, count: int) -> Floats:
+        """Do `draw_page_ms` for many requests at once. A "log" request takes as long as a page."""
         receivers = rows[self.rng.integers(0, len(rows), count)]
         is_full = self.platform.nodes.is_full[self.platform.pods.node[receivers]]
         medians_ms = np.where(is_full, self.costs.starved_page_ms, self.costs.page_ms)
         spreads = np.where(is_full, self.costs.starved_page_spread, self.costs.page_spread)
         return medians_ms * self.rng.lognormal(0, spreads)
 
-    def _is_random_pod_starved(self, rows: PodRows) -> bool:
-        """Draw one of these pods, and return whether its node is full."""
-        row = rows[int(self.rng.integers(len(rows)))]
-        return bool(self.platform.nodes.is_full[self.platform.pods.node[row]])
+    def _draw_node(self, rows: PodRows) -> int:
+        """Return the node of a random one of these pods."""
+        return int(self.platform.pods.node[rows[self.rng.integers(len(rows))]])
 
     def _draw_ms(self, median_ms: float, spread: float) -> float:
         return float(median_ms * self.rng.lognormal(0, spread))
 
 
 def _format_result(latency_ms: float, *, has_route: bool) -> str:
-    """Return the columns latency_ms, status and error of a request's line."""
-    waited_ms = min(latency_ms, REQUEST_TIMEOUT_MS)
+    waited_ms = f"{min(latency_ms, REQUEST_TIMEOUT_MS):.2f}"
     if not has_route:
-        return f"{waited_ms:.2f},503,no backend"
+        return _format_columns(waited_ms, status=503, error="no backend")
     if latency_ms > REQUEST_TIMEOUT_MS:
-        return f"{waited_ms:.2f},0,timed out"
-    return f"{waited_ms:.2f},200,"
+        return _format_columns(waited_ms, status=0, error="timed out")
+    return _format_columns(waited_ms, status=200, error="")
+
+
+def _format_columns(latency_ms: str, status: int, error: str) -> str:
+    return f"{latency_ms},{status},{error}"

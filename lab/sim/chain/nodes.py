@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 
 from lab.sim.chain.kubelet import KubeletLoop
 from lab.sim.chain.parameters import Costs, Timers
-from lab.sim.chain.sharing import Floats, share_fairly, sum_per_node
+from lab.sim.chain.sharing import Floats, satisfied_ratio, share_fairly, sum_per_node
 
 FULL_AFTER_S = 3
 """A node is *full* after it has needed more CPU than its cap for this long. On containers, bursts
@@ -52,20 +52,19 @@ class AppNodes:
         # One loop renews the lease. The other posts the status, which makes a lost node Ready.
         lease_wait_s = rng.uniform(0, timers.lease_renew_s, count)
         status_wait_s = rng.uniform(0, timers.status_s, count)
-        self.lease = KubeletLoop(timers.lease_renew_s, timers.lease_timeout_s, lease_wait_s)
-        self.status = KubeletLoop(timers.status_s, timers.status_timeout_s, status_wait_s)
-        self.renewed_at_s = lease_wait_s - timers.lease_renew_s
+        self.lease_loop = KubeletLoop(timers.lease_renew_s, timers.lease_timeout_s, lease_wait_s)
+        self.status_loop = KubeletLoop(timers.status_s, timers.status_timeout_s, status_wait_s)
+        self.renewed_at_s = lease_wait_s - timers.lease_renew_s  # That was before the run began.
 
-        # Each share is the part of its demand that the consumer got in the last second.
-        self.kubelet_share: Floats = np.ones(count)
-        self.runtime_share: Floats = np.ones(count)
-        self.app_share: Floats = np.ones(count)
+        # Each ratio is the part of its demand that the consumer got in the last second.
+        self.kubelet_satisfied_ratio: Floats = np.ones(count)
+        self.runtime_satisfied_ratio: Floats = np.ones(count)
+        self.app_satisfied_ratio: Floats = np.ones(count)
         self.load: Floats = np.zeros(count)  # This is the CPU use divided by the cap.
         self.overloaded_s: NDArray[np.int64] = np.zeros(count, np.int64)
 
     @property
     def is_full(self) -> NDArray[np.bool_]:
-        """Return for each node whether it has needed more CPU than its cap for `FULL_AFTER_S`."""
         return self.overloaded_s >= FULL_AFTER_S
 
     def share_cpu(
@@ -77,6 +76,8 @@ class AppNodes:
         costs: Costs,
     ) -> Floats:
         """Divide each node's cap for one second, and return the cores of each greedy container.
+
+        This also updates `overloaded_s`, `load` and the three satisfied ratios.
 
         Args:
             runtime_demand: (N,) the cores that creating and removing pods could use.
@@ -92,31 +93,34 @@ class AppNodes:
         left_over_cores = self.cap_cores - app_demand - greedy_demand_by_node
         system_limit = np.maximum(costs.system_share * self.cap_cores, left_over_cores)
         system_demand = costs.system_cores + runtime_demand
-        system_cores = np.minimum(system_demand, system_limit)
         self.overloaded_s = np.where(left_over_cores < system_demand, self.overloaded_s + 1, 0)
 
-        # The apps come next, and the greedy containers divide the rest.
-        app_cores = np.minimum(app_demand, self.cap_cores - system_cores)
-        rest_cores = self.cap_cores - system_cores - app_cores
-        greedy_cores = share_fairly(rest_cores, greedy_nodes, greedy_demand)
+        # The system is served first, then the apps, and the greedy containers divide the rest.
+        system_granted = np.minimum(system_demand, system_limit)
+        app_granted = np.minimum(app_demand, self.cap_cores - system_granted)
+        rest_cores = self.cap_cores - system_granted - app_granted
+        greedy_granted = share_fairly(rest_cores, greedy_nodes, greedy_demand)
 
-        # The kubelet does not compete with the runtime's work, which has a slice of its own
-        # (lab/platform/weights.py).
-        self.kubelet_share = np.minimum(1.0, system_limit / costs.system_cores)
-        self.runtime_share = system_cores / system_demand
-        self.app_share = np.divide(app_cores, app_demand, out=np.ones(count), where=app_demand > 0)
-
-        used_cores = system_cores + app_cores + sum_per_node(greedy_nodes, greedy_cores, count)
+        greedy_by_node = sum_per_node(greedy_nodes, greedy_granted, count)
+        used_cores = system_granted + app_granted + greedy_by_node
         self.load = np.minimum(1.0, used_cores / self.cap_cores)
-        return greedy_cores
+        self.runtime_satisfied_ratio = system_granted / system_demand
+        self.app_satisfied_ratio = satisfied_ratio(app_granted, app_demand)
+
+        # The runtime has a cgroup of its own (lab/platform/weights.py), so its work does not slow
+        # the kubelet. This ratio only sets the kubelet's speed, and takes no further CPU.
+        self.kubelet_satisfied_ratio = np.minimum(1.0, system_limit / costs.system_cores)
+        return greedy_granted
 
     def run_kubelets(
         self, at_s: float, costs: Costs, rng: np.random.Generator, frozen_count: int
     ) -> KubeletReports:
         """Simulate one second of the kubelets. The first `frozen_count` of them report nothing."""
-        share = self.kubelet_share
-        renewed = self.lease.simulate_second(share, costs.lease_call_s, costs.call_spread, rng)
-        posted = self.status.simulate_second(share, costs.status_call_s, costs.call_spread, rng)
+        share = self.kubelet_satisfied_ratio
+        renewed = self.lease_loop.simulate_second(share, costs.lease_call_s, costs.call_spread, rng)
+        posted = self.status_loop.simulate_second(
+            share, costs.status_call_s, costs.call_spread, rng
+        )
 
         reports = KubeletReports(renewed[renewed >= frozen_count], posted[posted >= frozen_count])
         self.renewed_at_s[reports.renewed_lease] = at_s

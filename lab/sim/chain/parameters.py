@@ -17,17 +17,17 @@ WAKEUP_CPU_SHARE = 0.065
 """Kubelet and runtime get this share of a full node's cap beyond their weights, because the
 scheduler favours processes that wake up. It was measured in floods with a cap period of 0.1 s."""
 WAKEUP_CPU_SHARE_PINNED = 0.032
-"""This is the share on a node that is pinned to a core. It was 0.015 with a period of 0.5 s and
-0.008 with 1 s, so it falls with about the square root of the period."""
+"""This is the share with that period on a node that is pinned to a core. It was 0.015 with 0.5 s
+and 0.008 with 1 s, so it falls with about the square root of the period."""
 SYSTEM_WEIGHT = 2
 """Kubelet and runtime each have a CPU weight of 1."""
 
 
 def system_share_factor(shape: Shape) -> float:
-    """Return what kubelet and runtime get of a full node, relative to the default shape.
+    """Return the factor by which a shape changes `Costs.system_share`. The default shape has 1.
 
-    Their share has two parts: their CPU weight against that of all pods, and the scheduler's bonus
-    for waking up. With a `pods_weight` of 200 and a cap period of 0.1 s, it is 2 / 200 + 0.065.
+    What kubelet and runtime get of a full node has two parts: their CPU weight against that of all
+    pods, and the scheduler's bonus for waking up. Four times the cap period halves the bonus.
     """
     wakeup_share = WAKEUP_CPU_SHARE_PINNED if shape.pinned else WAKEUP_CPU_SHARE
     wakeup_share *= math.sqrt(CAP_PERIOD_S / shape.cap_period_s)
@@ -61,10 +61,12 @@ class Costs:
     The defaults roughly fit runs with 35 pods. A calibration (calibration.json, or that of
     `lab calibrate --sim`) replaces all that runs can show.
 
-    *Work* is in core seconds: 0.5 takes half a second on a whole core, and 5 s on a tenth of one.
+    The names are stored in calibrations and histories. In the groups on *work*, `_s` means core
+    seconds: 0.5 takes half a second on a whole core, and 5 s on a tenth of one. The prefix
+    `starved_` means "on a full node".
+
     A latency is log-normal, with a median in ms and a *spread*, the standard deviation of its
     logarithm. With 4 ms and a spread of 0.85, two thirds of the values are between 1.7 and 9.4 ms.
-    The prefix `starved_` means "on a full node".
     """
 
     # The CPU at rest, without the work on log lines
@@ -85,19 +87,20 @@ class Costs:
     start_s: float = 0.3  # The pod itself gets ready.
     start_cores: float = 0.25  # It can use this much CPU for that.
 
+    # A node uses this many times its CPU at rest while the lab measures it to set its cap, because
+    # agents and loggers have just started.
     calibration_excess: float = 1.3
-    """A node uses this many times its CPU at rest while the lab measures it to set its cap, because
-    agents and loggers have just started."""
+
+    # The share of a full node's cap that kubelet and runtime get, in the default shape
     system_share: float = 0.05
-    """Kubelet and runtime get this share of a full node's cap; see `system_share_factor`."""
 
     # The median time of a kubelet's calls, if it gets half the CPU that it needs (kubelet.py)
     lease_call_s: float = 2.0
     status_call_s: float = 10.0  # A status also takes calls to the runtime.
     call_spread: float = 1.0
 
+    # The throttled share of a node's scheduler periods is its load to this power.
     throttle_power: float = 2.5
-    """The throttled share of a node's scheduler periods is its load to this power."""
 
     # A read through a pod's agent
     read_ms: float = 4.0
@@ -117,8 +120,8 @@ class Costs:
     starved_cri_ms: float = 320.0
     starved_cri_spread: float = 2.1
 
-    # An agent's wait for the CPU on a full node. With these values, gossip wrongly marks as many
-    # agents as failed as in real runs.
+    # An agent's wait for its turn on the CPU of a full node. With these values, gossip wrongly
+    # marks as many agents as failed as in real runs.
     turn_ms: float = 300.0
     turn_spread: float = 1.28
 
@@ -128,17 +131,16 @@ class Costs:
     server_read_ms: float = 2.9
     server_read_spread: float = 0.3
 
+    # Raft's capacity is assumed to be a quarter of the 3,780 that HashiCorp measured on three
+    # servers of 8 cores (consul bench/results-0.7.1.md), since the lab's servers share 0.4 core.
     raft_writes_per_s: float = 1000.0
-    """Raft commits at most this many writes. The incident's figure is not known. This is a quarter
-    of the 3,780 that HashiCorp measured on three servers of 8 cores (consul
-    bench/results-0.7.1.md), since the lab's servers share 0.4 core."""
-    core_cores: float = 0.16
-    """The node of Kafka, Consul's servers, Vault and the balancer uses this much CPU at rest."""
-    watch_answer_s: float = 3e-3
-    """That node needs this work to answer a blocking query. In two runs with 25 pods, the first
-    answers to 200 and to 400 queries took 3 to 4 ms each."""
+
+    # The work on the *core node*, which runs Kafka, Consul's servers, Vault and the balancer
+    core_cores: float = 0.16  # Its CPU at rest
+    watch_answer_s: float = 3e-3  # An answer to a blocking query; 3 to 4 ms in runs with 25 pods
+
+    # Vault's own part of a login, as estimated for a fast hash and a token
     login_ms: float = 10.0
-    """Vault's own part of a login takes this long, as estimated for a fast hash and a token."""
 
     # The app's logs (images/workload/app.py)
     line_bytes: int = 200

@@ -22,7 +22,7 @@ from lab.faults.stress_node import StressNode
 APP_NODE_COUNT = 5
 """kind-config.yaml has this many app nodes."""
 STEADY_START_S = 1
-"""The history opens a second before the steady phase."""
+"""The run's first second comes before the steady phase, and lists the initial nodes and pods."""
 LINES_PER_BURST_REQUEST = 200
 """One request of the synthetic log burst writes this many lines (loadtests/shared.py)."""
 
@@ -66,12 +66,13 @@ class RunPlan:
         self.end_s = self.recovery_begin_s + round(experiment.recovery_s)
 
         workload = experiment.workload
-        self.pods = experiment.agents or workload.pods
-        self.scale = self.pods / workload.pods  # The run is this many times as large.
-        self.nodes = max(1, round(APP_NODE_COUNT * self.scale))
+        self.pod_count = experiment.agents or workload.pods  # Each pod has one Consul agent.
+        self.scale = self.pod_count / workload.pods  # The run is this many times as large.
+        self.node_count = max(1, round(APP_NODE_COUNT * self.scale))
         self.requests_per_s = self.scale * workload.requests_per_s
         burst_lines_per_s = self.scale * workload.flood_lines_per_s
         self.burst_requests_per_s = burst_lines_per_s / LINES_PER_BURST_REQUEST
+        self.has_log_burst = burst_lines_per_s > 0 and self.recovery_begin_s > self.flood_begin_s
 
         # With a *time-lapse*, the pods write the logs of a long outage during a short one.
         self.time_lapse = experiment.time_lapse
@@ -92,10 +93,8 @@ class RunPlan:
         phases = [phase for phase in before_recovery if phase.end_s > phase.begin_s]
         return [*phases, Phase("recovery", self.recovery_begin_s, self.end_s)]
 
-    def is_flooding(self, at_s: int) -> bool:
-        """Return whether the synthetic log burst is on in the second that starts at `at_s`."""
-        is_flood_phase = self.flood_begin_s <= at_s < self.recovery_begin_s
-        return is_flood_phase and self.burst_requests_per_s > 0
+    def is_log_burst_on(self, at_s: int) -> bool:
+        return self.has_log_burst and self.flood_begin_s <= at_s < self.recovery_begin_s
 
     def page_requests(self, at_s: int) -> int:
         """Return how many pages users request in this second. They start with the steady phase."""
@@ -104,8 +103,7 @@ class RunPlan:
         return arrivals_in_second(self.requests_per_s, at_s)
 
     def burst_requests(self, at_s: int) -> int:
-        """Return how many requests the synthetic log burst makes in this second."""
-        if not self.is_flooding(at_s):
+        if not self.is_log_burst_on(at_s):
             return 0
         return arrivals_in_second(self.burst_requests_per_s, at_s)
 
@@ -115,17 +113,14 @@ class RunPlan:
         if lapse is None:
             return 0.0
 
-        # The time-lapse counts from the outage's start, and may cover only a part of this second.
-        since_s = at_s - self.outage_begin_s
-        from_s = max(since_s, lapse.begin_s)
-        until_s = min(since_s + 1, lapse.rest_at_s)
+        # The lines are written evenly until a rest begins. Both times count from the outage.
+        since_outage_s = at_s - self.outage_begin_s
+        from_s = max(since_outage_s, lapse.begin_s)
+        until_s = min(since_outage_s + 1, lapse.rest_at_s)
         writing_s = max(0.0, until_s - from_s)
-
-        total_writing_s = lapse.rest_at_s - lapse.begin_s
-        return writing_s * self.scale * lapse.extra_lines / total_writing_s
+        return writing_s * self.scale * lapse.extra_lines / (lapse.rest_at_s - lapse.begin_s)
 
     def is_broker_up(self, at_s: float) -> bool:
-        """Return whether Kafka's broker answers."""
         pauses = self._active(PauseBroker, at_s)
         partitions = self._active(PartitionBroker, at_s)
         if pauses or partitions:
@@ -139,9 +134,9 @@ class RunPlan:
 
     def stress_workers_by_node(self, at_s: float) -> list[int]:
         """Return the number of busy processes that faults run on each node."""
-        workers = [0] * self.nodes
+        workers = [0] * self.node_count
         for stress, _ in self._active(StressNode, at_s):
-            for node in range(min(stress.nodes, self.nodes)):
+            for node in range(min(stress.nodes, self.node_count)):
                 workers[node] += stress.workers
         return workers
 
@@ -155,11 +150,10 @@ class RunPlan:
         for churn, since_s in self._active(ChurnPods, at_s):
             half_periods = since_s // churn.half_period_s
             if half_periods % 2 == 0:
-                return round(self.pods * churn.pods_low / churn.pods_high)
-        return self.pods
+                return round(self.pod_count * churn.pods_low / churn.pods_high)
+        return self.pod_count
 
     def rolling_update(self, at_s: float) -> RollingUpdate | None:
-        """Return the rolling update that is active at that time, if any."""
         return next((update for update, _ in self._active(RollingUpdate, at_s)), None)
 
     def _active(self, kind: type[FaultT], at_s: float) -> list[tuple[FaultT, float]]:

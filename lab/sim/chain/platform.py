@@ -5,15 +5,18 @@ That decides how many lines each pod's *logger* (a sidecar) ships to Kafka, and 
 container runtimes and kubelets get. Then the controllers react (controllers.py).
 
 All state is in arrays, so that a second with 41,000 pods takes milliseconds. An (N,) array has an
-entry for each node, and a (P,) array for each *row* of `Pods`, which holds one pod.
+entry for each node, and a (P,) array for each *row* of `Pods`, which holds one pod. Since
+a step takes one second, work of 0.2 core seconds is the same as a demand of 0.2 cores.
 """
 
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from lab.sim.chain.controllers import Controllers
-from lab.sim.chain.lifecycle import NodeChange, PodLifecycle, PodStep
+from lab.sim.chain.lifecycle import NodeChange, PodLifecycle, PodTransition
 from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import LINES_PER_BURST_REQUEST
@@ -57,6 +60,13 @@ class LogLineCounts:
     shipped_last_second: float = 0.0
 
 
+class _Consumers(NamedTuple):
+    """Lists containers that ask for CPU, with the node and the demand of each."""
+
+    nodes: NDArray[np.int64]
+    demand_cores: Floats
+
+
 class Platform:
     """Holds all nodes and pods, and advances them by one second at a time.
 
@@ -84,17 +94,10 @@ class Platform:
         self.logger_cores: Floats = np.zeros(setup.nodes)
         self._pages_so_far = 0
 
-        # `serving_pod_rows` keeps its last result with the two inputs that it came from.
-        self._cached_running = rows
-        self._cached_ready = self.nodes.ready.copy()
-        self._cached_serving = rows
-
-    def simulate_second(self, at_s: float, load: PlatformLoad) -> list[PodStep | NodeChange]:
+    def simulate_second(self, at_s: float, load: PlatformLoad) -> list[PodTransition | NodeChange]:
         """Simulate the second that starts at `at_s`, and return what changed in it."""
-        self.lifecycle.changes = []
         if load.pod_to_end is not None:
-            self.lifecycle.report(load.pod_to_end, "terminating")
-            self.lifecycle.terminate(load.pod_to_end)
+            self.lifecycle.end_for_update(load.pod_to_end)
         if load.pods_wanted is not None:
             self.controllers.scale_deployment(load.pods_wanted)
 
@@ -103,27 +106,21 @@ class Platform:
 
         reports = self.nodes.run_kubelets(at_s, self.costs, self.rng, load.frozen_kubelets)
         self.controllers.simulate_second(at_s, reports)
-        return self.lifecycle.changes
+        return self.lifecycle.take_changes()
 
-    def serving_pod_rows(self) -> PodRows:
-        """Return the rows of the pods behind a NodePort, which are those that run on Ready nodes.
-
-        The result is cached, because it is needed three times a second.
-        """
-        running = self.pods.rows_in_state(RUNNING)  # This is the same object until a pod changes.
-        ready = self.nodes.ready
-        if running is not self._cached_running or not np.array_equal(ready, self._cached_ready):
-            self._cached_running = running
-            self._cached_ready = ready.copy()
-            self._cached_serving = running[ready[self.pods.node[running]]]
-        return self._cached_serving
+    def nodeport_pod_rows(self) -> PodRows:
+        """Return the rows of the pods behind a NodePort: those that run on Ready nodes."""
+        running = self.pods.rows_in_state(RUNNING)
+        if self.nodes.ready.all():
+            return running
+        return running[self.nodes.ready[self.pods.node[running]]]
 
     def page_pod_rows(self) -> PodRows:
-        """Return the rows of the pods that get users' pages."""
+        """Return the rows of the pods that get users' pages, through the balancer or a NodePort."""
         if self.routes_by_consul:
             # The balancer uses a pod until its containers stop, even if its node is NotReady.
             return self.pods.rows_in_state(*APP_STATES)
-        return self.serving_pod_rows()
+        return self.nodeport_pod_rows()
 
     def write_backlog(self, lines: float) -> None:
         """Give the pods extra unshipped lines. That takes no CPU: the lab lifts the caps for it."""
@@ -134,12 +131,10 @@ class Platform:
             self.pods.backlog_lines[rows] += lines / len(rows)
             self.lines.written += lines
 
-    def backlog_lines(self) -> Floats:
-        """Return the (N,) lines on each node that have not been shipped."""
-        # `sum_per_node` takes no negative index, so the rows with NO_NODE (-1) go into an extra sum
-        # at the front, which is then dropped.
-        shifted_nodes = self.pods.node - NO_NODE
-        return sum_per_node(shifted_nodes, self.pods.backlog_lines, 1 + len(self.nodes.names))[1:]
+    def backlog_lines_by_node(self) -> Floats:
+        has_node = self.pods.node != NO_NODE
+        lines = self.pods.backlog_lines[has_node]
+        return sum_per_node(self.pods.node[has_node], lines, len(self.nodes.names))
 
     def _route_requests(self, load: PlatformLoad) -> Floats:
         """Send the requests to pods, and return the (P,) lines that each pod is asked to write."""
@@ -153,42 +148,49 @@ class Platform:
             self._pages_so_far += load.pages
 
         # A NodePort sends the log burst to random pods.
-        rows = self.serving_pod_rows()
+        rows = self.nodeport_pod_rows()
         if len(rows):
             receivers = self.rng.integers(0, len(rows), load.burst_requests)
             lines[rows] += LINES_PER_BURST_REQUEST * np.bincount(receivers, minlength=len(rows))
         return lines
 
     def _spend_cpu(self, load: PlatformLoad, lines_by_row: Floats) -> None:
-        """Share out each node's CPU, and let the loggers, new pods and runtimes do their work."""
         pods = self.pods
-        writers = pods.rows_in_state(*APP_STATES)
+        writers = pods.rows_in_state(*APP_STATES)  # Their apps run.
         starting = pods.rows_in_state(STARTING)
-        in_runtime = pods.rows_in_state(*RUNTIME_STATES)
+        in_runtime = pods.rows_in_state(*RUNTIME_STATES)  # They are being created or removed.
         new_lines = lines_by_row[writers]
 
-        # A runtime would do all its open work in this second, if the node's cap allowed it.
-        node_count = len(self.nodes.names)
-        work_s = sum_per_node(pods.node[in_runtime], pods.runtime_work_s[in_runtime], node_count)
-        runtime_demand = np.minimum(self.nodes.cap_cores, work_s)
-        app_demand = self._app_demand(load, writers, new_lines)
-
-        # Loggers, starting pods and stress workers are *greedy*: they share what the others leave.
-        worker_nodes = np.repeat(np.arange(len(load.stress_workers)), load.stress_workers)
-        greedy_nodes = np.concatenate([pods.node[writers], pods.node[starting], worker_nodes])
-        logger_demand = self._logger_demand(load, writers, new_lines)
-        start_demand = np.full(len(starting), self.costs.start_cores)
-        greedy_demand = np.concatenate([logger_demand, start_demand, np.ones(len(worker_nodes))])
-
-        greedy_cores = self.nodes.share_cpu(
-            runtime_demand, app_demand, greedy_nodes, greedy_demand, self.costs
+        runtime_demand = self._runtime_demand(in_runtime)
+        logger_cores, start_cores, _ = self._share_cpu(
+            runtime_demand,
+            self._app_demand(load, writers, new_lines),
+            _Consumers(pods.node[writers], self._logger_demand(load, writers, new_lines)),
+            _Consumers(pods.node[starting], np.full(len(starting), self.costs.start_cores)),
+            _stress_workers(load),
         )
-        part_ends = [len(writers), len(writers) + len(starting)]
-        logger_cores, start_cores, _ = np.split(greedy_cores, part_ends)
 
         self._write_and_ship_logs(writers, new_lines, logger_cores)
         self.lifecycle.advance_starts(starting, start_cores)
-        self.lifecycle.advance_runtimes(in_runtime, runtime_demand * self.nodes.runtime_share)
+        runtime_cores = runtime_demand * self.nodes.runtime_satisfied_ratio
+        self.lifecycle.advance_runtimes(in_runtime, runtime_cores)
+
+    def _share_cpu(
+        self, runtime_demand: Floats, app_demand: Floats, *greedy: _Consumers
+    ) -> list[Floats]:
+        """Return the cores of each `greedy` group. These share what runtime and apps leave."""
+        nodes = np.concatenate([group.nodes for group in greedy])
+        demand = np.concatenate([group.demand_cores for group in greedy])
+        cores = self.nodes.share_cpu(runtime_demand, app_demand, nodes, demand, self.costs)
+
+        group_ends = np.cumsum([len(group.nodes) for group in greedy])
+        return np.split(cores, group_ends[:-1])
+
+    def _runtime_demand(self, rows: PodRows) -> Floats:
+        """Return the (N,) cores that would finish all work on these pods at once, up to the cap."""
+        work_core_s = self.pods.runtime_work_core_s[rows]
+        cores = sum_per_node(self.pods.node[rows], work_core_s, len(self.nodes.names))
+        return np.minimum(self.nodes.cap_cores, cores)
 
     def _app_demand(self, load: PlatformLoad, rows: PodRows, new_lines: Floats) -> Floats:
         """Return the (N,) cores that these pods need to run, to write their lines and to gossip."""
@@ -212,7 +214,7 @@ class Platform:
         """Let each pod write and ship as many lines as its CPU allows, and keep the difference."""
         nodes = self.pods.node[rows]
         backlog = self.pods.backlog_lines[rows]
-        written = new_lines * self.nodes.app_share[nodes]
+        written = new_lines * self.nodes.app_satisfied_ratio[nodes]
         shipped = np.minimum(logger_cores / self.costs.line_shipped_s, backlog + written)
         self.pods.backlog_lines[rows] = backlog + (written - shipped)
 
@@ -222,9 +224,19 @@ class Platform:
         self.lines.delivered += self.lines.shipped_last_second
 
 
+def _stress_workers(load: PlatformLoad) -> _Consumers:
+    """Return a fault's busy processes, each of which wants a whole core."""
+    nodes = np.repeat(np.arange(len(load.stress_workers)), load.stress_workers)
+    return _Consumers(nodes, np.ones(len(nodes)))
+
+
 def _cap_cores(setup: ClusterSetup, costs: Costs) -> float:
-    """Return a node's CPU limit, which the lab sets to a multiple of its use after the start."""
-    logging_cores = setup.lines_per_s * (costs.line_written_s + costs.line_shipped_s)
+    """Return a node's CPU limit, which the lab sets to a multiple of its use after the start.
+
+    That use is `calibration_excess` times the use at rest, because the pods have just started.
+    """
+    core_s_per_line = costs.line_written_s + costs.line_shipped_s
+    logging_cores = setup.lines_per_s * core_s_per_line
     all_pods_cores = costs.pod_cores * setup.pods + logging_cores
     at_rest_cores = costs.system_cores + all_pods_cores / setup.nodes
     return setup.cap_multiple * costs.calibration_excess * at_rest_cores

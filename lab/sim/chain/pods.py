@@ -35,8 +35,8 @@ class Pods:
         self.number = np.zeros(0, np.int64)  # Unlike a row, a pod's number is never reused.
         self.state = np.zeros(0, np.int64)  # Change it only with `set_state`, which clears a cache.
         self.node = np.zeros(0, np.int64)
-        self.runtime_work_s = np.zeros(0)  # The runtime still needs these core seconds for a step.
-        self.start_work_s = np.zeros(0)  # The pod still needs these core seconds to get ready.
+        self.runtime_work_core_s = np.zeros(0)  # The runtime still needs this for a step.
+        self.start_work_core_s = np.zeros(0)  # The pod still needs this to get ready.
         self.backlog_lines = np.zeros(0)  # These log lines are written but not shipped.
         self._next_number = 0
         self._rows_by_states: dict[tuple[int, ...], PodRows] = {}
@@ -53,8 +53,8 @@ class Pods:
         self._next_number += count
         self.set_state(rows, PENDING)
         self.node[rows] = NO_NODE
-        self.runtime_work_s[rows] = 0.0
-        self.start_work_s[rows] = 0.0
+        self.runtime_work_core_s[rows] = 0.0
+        self.start_work_core_s[rows] = 0.0
         self.backlog_lines[rows] = 0.0
         return rows
 
@@ -88,6 +88,6 @@ class Pods:
         self.number = np.pad(self.number, at_end)
         self.state = np.pad(self.state, at_end)
         self.node = np.pad(self.node, at_end)
-        self.runtime_work_s = np.pad(self.runtime_work_s, at_end)
-        self.start_work_s = np.pad(self.start_work_s, at_end)
+        self.runtime_work_core_s = np.pad(self.runtime_work_core_s, at_end)
+        self.start_work_core_s = np.pad(self.start_work_core_s, at_end)
         self.backlog_lines = np.pad(self.backlog_lines, at_end)

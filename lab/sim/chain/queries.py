@@ -14,6 +14,7 @@ Sources: Consul's API, "Blocking Queries"; loadtests/watchers.py. The costs were
 of `cascade` on two shared cores of an AMD EPYC.
 """
 
+import math
 from abc import ABC, abstractmethod
 
 import numpy as np
@@ -24,15 +25,17 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.workloads import SERVING, WorkloadServices
 
-OWN_SERVICE_ANSWER_S = 1.3e-3
+OWN_SERVICE_ANSWER_CORE_S = 1.3e-3
 """If each pod has its own service, an answer takes this much CPU of all three servers together. It
 was measured when one pod left."""
-LEADER_SHARE = 1 / 3
-"""The leader was measured to do this share of that work. It is assumed for a shared service too."""
+LEADER_WORK_SHARE = 1 / 3
+"""The leader does this share of the work on answers. It is assumed for a shared service too."""
 CORE_NODE_CORES = 0.25
+"""The core node uses this much CPU in the steady state, if each pod has its own service."""
 SERVER_CORES = 0.036
+"""An average server uses this much CPU in the steady state."""
 LEADER_CORES = 0.051
-"""These are the measured steady uses of the core node, of an average server, and of the leader."""
+"""The leader uses this much CPU in the steady state."""
 CORE_NODE_CAP_MULTIPLE = 2.5
 """The lab raises the core node's cap to this many times its steady use (lab/sizing/caps.py)."""
 SPARE_CORES_MIN = 0.01
@@ -47,22 +50,24 @@ class QueryQueue(ABC):
 
     def __init__(self, answers_per_s: float, load: float) -> None:
         self.answers_per_s = answers_per_s
-        self.waiting = 0.0  # These queries were woken, and have no answer yet.
+        self.waiting_count = 0.0  # This many were woken and have no answer yet, on average.
         self.load = load  # This is the rate of wake-ups divided by that of answers, at most 1.
 
     @abstractmethod
     def simulate_second(self, states: NDArray[np.int8]) -> None:
-        """Wake and answer queries for one second, given each pod's state in the catalog."""
+        """Wake and answer queries for one second.
+
+        `states` has each pod's state in the catalog, by its number, so it grows with each new pod.
+        """
 
     @abstractmethod
     def note_deploy(self) -> None:
         """Record that a deploy has registered its canary service (deploys.py)."""
 
     def extra_latency_ms(self) -> float:
-        """Return how long a request waits behind the queries."""
-        return 1000 * self.waiting / self.answers_per_s
+        return 1000 * self.waiting_count / self.answers_per_s
 
-    def drained_ms(self, requests: int) -> float:
+    def saved_by_draining_ms(self, requests: int) -> float:
         """Return the time that a series of requests saves because the queue drains meanwhile.
 
         The first waits for `extra_latency_ms`. During that wait the queue refills only by the
@@ -70,37 +75,36 @@ class QueryQueue(ABC):
         a latency of 1,000 ms and a load of 0.5, three requests wait 1,000 + 500 + 250 ms instead of
         3,000, which saves 1,250 ms.
         """
-        full_waits = sum(self.load**earlier for earlier in range(requests))
-        return self.extra_latency_ms() * (requests - full_waits)
+        wait_factors = [self.load**earlier for earlier in range(requests)]
+        return self.extra_latency_ms() * (requests - sum(wait_factors))
 
 
 class SharedQueries(QueryQueue):
-    """Models queries that all watch the app's service, so that any change wakes all of them.
+    """Models services that many pods share, and that `per_service` queries each watch.
 
-    A run that is `scale` times as large as on containers has that many services, each with
-    `per_service` queries. The load is assumed to be 1, so the queue never drains during a request.
+    At the lab's size there is one such service, and a run of `scale` times that size has `scale`.
+    The load is assumed to be 1, so the queue never drains during a request.
     """
 
     def __init__(self, per_service: int, scale: float, answers_per_s: float) -> None:
         super().__init__(answers_per_s, load=1.0)
         self.per_service = per_service
         self.total = round(scale * per_service)
-        self._was_passing: NDArray[np.bool_] | None = None
+        self._was_serving: NDArray[np.bool_] | None = None
 
     def simulate_second(self, states: NDArray[np.int8]) -> None:
-        """Wake the queries of one service for each instance that starts or stops passing."""
+        """Wake the queries of one service for each pod that starts or stops serving."""
         if not self.per_service:
             return
 
-        is_passing = states == SERVING
-        was_passing = is_passing if self._was_passing is None else self._was_passing
-        self._was_passing = is_passing
+        is_serving = states == SERVING
+        was_serving = is_serving if self._was_serving is None else self._was_serving
+        self._was_serving = is_serving
 
-        known = len(was_passing)
-        changed = int((is_passing[:known] != was_passing).sum())
-        added = int(is_passing[known:].sum())
-        to_answer = min(self.total, self.waiting + (changed + added) * self.per_service)
-        self.waiting = max(0.0, to_answer - self.answers_per_s)
+        old_pods, new_pods = np.split(is_serving, [len(was_serving)])
+        change_count = int((old_pods != was_serving).sum() + new_pods.sum())
+        to_answer = min(self.total, self.waiting_count + change_count * self.per_service)
+        self.waiting_count = max(0.0, to_answer - self.answers_per_s)
 
     def note_deploy(self) -> None:
         """Do nothing, because the canary is another service."""
@@ -124,12 +128,12 @@ class WorkloadQueries(QueryQueue):
         to_answer = float(self._waiting_by_service.sum())
 
         # The load is an exponential moving average.
-        current_load = (to_answer - self.waiting) / self.answers_per_s
+        current_load = (to_answer - self.waiting_count) / self.answers_per_s
         self.load = min(1.0, self.load + (current_load - self.load) / LOAD_WINDOW_S)
 
-        self.waiting = max(0.0, to_answer - self.answers_per_s)
+        self.waiting_count = max(0.0, to_answer - self.answers_per_s)
         if to_answer:
-            self._waiting_by_service *= self.waiting / to_answer
+            self._waiting_by_service *= self.waiting_count / to_answer
 
     def note_deploy(self) -> None:
         self.services.note_deploy()
@@ -143,7 +147,7 @@ def create_queries(experiment: Experiment, plan: RunPlan, costs: Costs) -> Query
     workload = experiment.workload
     if workload.own_services and workload.watches:
         per_service = workload.watches / workload.pods
-        return WorkloadQueries(per_service, WorkloadServices(plan.pods), answers_per_s)
+        return WorkloadQueries(per_service, WorkloadServices(plan.pod_count), answers_per_s)
     return SharedQueries(workload.watches, plan.scale, answers_per_s)
 
 
@@ -151,18 +155,27 @@ def answer_rate_per_s(experiment: Experiment, costs: Costs) -> float:
     """Return how many queries the servers answer in a second, at the experiment's own size.
 
     That is the spare CPU divided by the work of an answer: 0.3 cores / 3 ms are 100 a second.
+    Services per pod and a shared service were measured in different runs, so each has its figures.
     """
     shape = experiment.shape
     if experiment.workload.own_services:
-        answer_s = OWN_SERVICE_ANSWER_S
-        cap_cores = max(shape.core_cap_cores, CORE_NODE_CAP_MULTIPLE * CORE_NODE_CORES)
-        spare_cores = cap_cores - CORE_NODE_CORES
+        answer_core_s = OWN_SERVICE_ANSWER_CORE_S
+        raised_cap_cores = max(shape.core_cap_cores, CORE_NODE_CAP_MULTIPLE * CORE_NODE_CORES)
+        node_spare_cores = raised_cap_cores - CORE_NODE_CORES
     else:
-        answer_s = costs.watch_answer_s
-        spare_cores = shape.core_cap_cores - costs.core_cores
+        answer_core_s = costs.watch_answer_s
+        node_spare_cores = shape.core_cap_cores - costs.core_cores
 
-    # The leader's cap is a multiple of an average server's use. A multiple of 0 means no cap.
-    if shape.consul_cap_multiple:
-        leader_spare_cores = shape.consul_cap_multiple * SERVER_CORES - LEADER_CORES
-        spare_cores = min(spare_cores, leader_spare_cores / LEADER_SHARE)
-    return max(SPARE_CORES_MIN, spare_cores) / answer_s
+    spare_cores = min(node_spare_cores, _cores_allowed_by_leader(shape.consul_cap_multiple))
+    return max(SPARE_CORES_MIN, spare_cores) / answer_core_s
+
+
+def _cores_allowed_by_leader(cap_multiple: float) -> float:
+    """Return the CPU that all servers together can spend on answers before the leader is capped.
+
+    The leader's cap is a multiple of an average server's use, and 0 means that it has none. If it
+    has 0.05 cores to spare and does a third of the work, the servers can spend 0.15.
+    """
+    if not cap_multiple:
+        return math.inf
+    return (cap_multiple * SERVER_CORES - LEADER_CORES) / LEADER_WORK_SHARE

@@ -23,6 +23,9 @@ INITIAL_STATE_AT_S = 0.5
 ROUNDING_LINES_MAX = 2
 """The counts of log lines may disagree by this much, since three of them are rounded."""
 
+PROBE_TIMEOUT_S = 10
+"""Most probes give up after this long, which is then why a sample is missing."""
+
 RANK_BY_KIND = {"run": 0, "phase": 1, "step": 2, "fault": 3}
 DEFAULT_RANK = 4
 """Events of the same moment are sorted by their rank, and then stay in the order of recording."""
@@ -48,14 +51,9 @@ class EventCollector:
         self._events.append(_RecordedEvent(round(at_s, 4), rank, kind, fields))
 
     def add_sample(
-        self,
-        at_s: float,
-        series: str,
-        target: str,
-        value: float | None,
-        reason: str = "timed out after 10 s",
+        self, at_s: float, series: str, target: str, value: float | None, reason: str | None = None
     ) -> None:
-        """Add a sample. The value None is recorded as missing, with `reason` as the cause."""
+        """Add a sample. The value None is missing, for `reason` or else by `PROBE_TIMEOUT_S`."""
         fields: dict[str, Any] = {
             "series": series,
             "target": target,
@@ -64,17 +62,21 @@ class EventCollector:
             "took_ms": 0.0,
         }
         if value is None:
-            fields["reason"] = reason
+            fields["reason"] = reason or timeout_reason(PROBE_TIMEOUT_S)
         self._events.append(_RecordedEvent(round(at_s, 4), DEFAULT_RANK, "sample", fields))
         self.sample_count += 1
 
     def sorted_events(self) -> list[Event]:
-        """Return all events in the order of time, with their sequence numbers."""
         ordered = sorted(self._events, key=attrgetter("at_s", "rank"))
         return [
-            Event(seq, event.at_s, event.kind, None, event.fields)
+            Event(seq, event.at_s, event.kind, cause=None, fields=event.fields)
             for seq, event in enumerate(ordered)
         ]
+
+
+def timeout_reason(timeout_s: int) -> str:
+    """Return why a sample is missing if its probe gave up."""
+    return f"timed out after {timeout_s} s"
 
 
 def record_run_start(
@@ -107,7 +109,7 @@ def record_run_start(
 
     for node in platform.nodes.names:
         events.add(INITIAL_STATE_AT_S, "node", node=node, ready="True")
-    for row in range(plan.pods):
+    for row in range(plan.pod_count):
         pod = f"app-{platform.pods.number[row]}"
         node = platform.nodes.names[platform.pods.node[row]]
         events.add(
@@ -122,6 +124,7 @@ def record_run_end(events: EventCollector, plan: RunPlan, platform: Platform) ->
         ArithmeticError: the model has lost or invented log lines.
     """
     end_s = float(plan.end_s)
+    # The model has no way to duplicate a line, and `_count_log_lines` checks that none is lost.
     events.add(end_s, "accounting", **_count_log_lines(platform), unaccounted=0, duplicates=0)
     events.add(end_s, "lab", cpu_cores_mean=None, samples=events.sample_count, samples_late=0)
     events.add(end_s, "end", status="completed", reason="")
@@ -129,11 +132,11 @@ def record_run_end(events: EventCollector, plan: RunPlan, platform: Platform) ->
 
 def _describe_settings(plan: RunPlan, platform: Platform) -> dict[str, Any]:
     return {
-        "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.nodes},
+        "caps": {"app_cap_cores": round(platform.nodes.cap_cores, 4), "app_nodes": plan.node_count},
         "costs": asdict(platform.costs),
         "timers": asdict(platform.timers),
         "workload": {
-            "pods": plan.pods,
+            "pods": plan.pod_count,
             "requests_per_s": plan.requests_per_s,
             "flood_asks_per_s": plan.burst_requests_per_s,
         },
@@ -153,9 +156,8 @@ def _empty_header() -> dict[str, Any]:
 
 
 def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
-    """Record when the load generator starts, and when it switches to a flood of logs and back."""
     events.add(plan.steady_begin_s, "locust", change="start", profile="steady")
-    if not plan.is_flooding(plan.flood_begin_s):
+    if not plan.has_log_burst:
         return
 
     events.add(plan.flood_begin_s, "step", step="flood", state="begin")
@@ -168,8 +170,7 @@ def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
 
 
 def _record_fault(events: EventCollector, planned: PlannedFault) -> None:
-    """Record the steps that inject and heal a fault, and the fault's own changes of state."""
-    name = planned.fault.fault
+    name = planned.fault.fault  # This field of a fault is its name, such as "pause-broker".
     events.add(planned.inject_s, "step", step=name, state="begin")
     events.add(planned.heal_s, "step", step="release", state="begin")
 
@@ -192,6 +193,7 @@ def _count_log_lines(platform: Platform) -> dict[str, int]:
     gone = round(platform.lifecycle.lost_lines)
     backlog = round(float(pods.backlog_lines[pods.node != NO_NODE].sum()))
 
+    # Deriving this count makes the four add up despite rounding. It must match the model's own.
     delivered = written - backlog - gone
     if abs(delivered - lines.delivered) > ROUNDING_LINES_MAX:
         problem = f"{lines.delivered:.1f} lines were delivered, {delivered} are left over"

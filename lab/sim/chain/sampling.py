@@ -1,11 +1,11 @@
 """Takes the samples of a simulated run, with the same series as the lab's probes on containers.
 
 A *sample* is the value of a *series* for a *target* at one moment, such as 1.3 for "lease_gap_s" of
-a node at second 42. If the probe would have got no answer, the value is None, with a reason.
+a node at second 42. The target is a node, a service, or a fixed word such as "lab" or "pod-max". If
+the probe would have got no answer, the value is None, with a reason.
 
-Most samples only read the state of a model. But a latency is drawn from the run's one random
-generator, and a deploy also changes Consul. So the order of the samples is part of the model:
-changing it gives a seed another history.
+Latencies are drawn from the run's one random generator. So if the order of the samples changes, a
+seed gives another history.
 """
 
 from dataclasses import dataclass
@@ -13,11 +13,11 @@ from dataclasses import dataclass
 import numpy as np
 
 from lab.sim.chain.agents import PodAgents
-from lab.sim.chain.deploys import DEPLOY_INTERVAL_S, DEPLOY_STEPS
+from lab.sim.chain.deploys import DEPLOY_STEPS, DeployResult
 from lab.sim.chain.latencies import REQUEST_TIMEOUT_MS, Latencies
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
-from lab.sim.chain.record import EventCollector
+from lab.sim.chain.record import EventCollector, timeout_reason
 from lab.sim.chain.services import LOGIN_EVERY_S, Services
 from lab.sim.chain.vault import ACTIVE_CODE, INSTANCE_NAMES, SEALED_CODE
 
@@ -26,7 +26,9 @@ SAMPLED_NODES_MAX = 12
 SAMPLED_NODES_MAX_THINNED = 5
 """Runs too large to simulate every agent sample fewer, since nodes make two thirds of a history."""
 SLOW_PROBES_EVERY_S = 2
-"""The nodes' CPU, Vault's health and the balancer's configuration are sampled this often."""
+"""The nodes' CPU, leader changes, Vault's health and the balancer are sampled this often."""
+BROKER_TIMEOUT_S = 2
+VAULT_HEALTH_TIMEOUT_S = 5
 BROKER_LATENCY_MS = 2.4
 BROKER_LATENCY_SPREAD = 0.6
 """A request for the broker's metadata had this median and log-normal spread in a baseline run on
@@ -45,7 +47,7 @@ class Sampler:
     rng: np.random.Generator
 
     def take_samples(self, at_s: int, *, is_broker_up: bool) -> None:
-        """Take the samples that are due at `at_s`."""
+        """Take the samples that are due at `at_s`, the end of the second just simulated."""
         self._sample_broker(at_s, is_up=is_broker_up)
         self._sample_cluster(at_s)
         self._sample_gossip(at_s)
@@ -56,15 +58,22 @@ class Sampler:
         self._sample_consul(at_s)
         live_backends = self.services.count_live_backends(self.platform)
         if at_s % SLOW_PROBES_EVERY_S == 0:
+            leader_changes = self.services.servers.leader_changes
+            self.events.add_sample(at_s, "leader_changes", "servers", leader_changes)
             self._sample_vault_health(at_s)
             self._sample_balancer_config(at_s, live_backends)
         if at_s % LOGIN_EVERY_S == 0:
             self._sample_login(at_s)
         self._sample_balancer_answer(at_s, live_backends)
-        if at_s % DEPLOY_INTERVAL_S == 0:
-            self._sample_deploy(at_s)
+
+    def record_deploy(self, at_s: int, result: DeployResult) -> None:
+        self.events.add_sample(at_s, "deploy_ms", "canary", result.took_ms, result.reason)
+        failures_by_step = self.services.deploys.failures_by_step
+        for step in DEPLOY_STEPS:
+            self.events.add_sample(at_s, "deploys_failed", step, failures_by_step[step])
 
     def _sample_broker(self, at_s: int, *, is_up: bool) -> None:
+        # This is drawn during an outage too. Skipping it would shift all later draws.
         answer_ms = BROKER_LATENCY_MS * float(self.rng.lognormal(0, BROKER_LATENCY_SPREAD))
         lines = self.platform.lines
         samples = (
@@ -74,7 +83,7 @@ class Sampler:
         )
         for series, target, value in samples:
             answer = value if is_up else None
-            self.events.add_sample(at_s, series, target, answer, "timed out after 2 s")
+            self.events.add_sample(at_s, series, target, answer, timeout_reason(BROKER_TIMEOUT_S))
 
     def _sample_cluster(self, at_s: int) -> None:
         platform = self.platform
@@ -96,11 +105,10 @@ class Sampler:
         self.events.add_sample(at_s, "memberlist_health_score", "server", health_score)
 
     def _sample_nodes(self, at_s: int) -> None:
-        is_thinned = self.agents.observer.extrapolator is not None
-        sampled_max = SAMPLED_NODES_MAX_THINNED if is_thinned else SAMPLED_NODES_MAX
+        sampled_max = SAMPLED_NODES_MAX_THINNED if self.agents.is_thinned else SAMPLED_NODES_MAX
         line_bytes = self.platform.costs.line_bytes
 
-        backlog_lines = self.platform.backlog_lines()
+        backlog_lines = self.platform.backlog_lines_by_node()
         for node, lines in enumerate(backlog_lines[:sampled_max]):
             self._sample_node(at_s, node, float(lines) * line_bytes)
 
@@ -139,11 +147,10 @@ class Sampler:
         add = self.events.add_sample
         add(at_s, "consul_read_ms", "servers", _if_in_time(servers.draw_read_ms(at_s)))
         add(at_s, "consul_write_ms", "servers", _if_in_time(servers.draw_write_ms(at_s)))
-        if at_s % SLOW_PROBES_EVERY_S == 0:
-            add(at_s, "leader_changes", "servers", servers.leader_changes)
 
     def _sample_vault_health(self, at_s: int) -> None:
         codes = self.services.vault.health_codes(at_s, self.services.servers)
+        reason = timeout_reason(VAULT_HEALTH_TIMEOUT_S)
         for instance, code in zip(INSTANCE_NAMES, codes, strict=True):
             values = {
                 "vault_health_code": code,
@@ -152,7 +159,7 @@ class Sampler:
             }
             for series, value in values.items():
                 answer = None if code is None else value
-                self.events.add_sample(at_s, series, instance, answer, "timed out after 5 s")
+                self.events.add_sample(at_s, series, instance, answer, reason)
 
     def _sample_login(self, at_s: int) -> None:
         # The probe asks the two instances in turn.
@@ -163,7 +170,7 @@ class Sampler:
 
     def _sample_balancer_config(self, at_s: int, live_backends: int) -> None:
         balancer = self.services.balancer
-        last_simulated_s = at_s - 1  # The balancer's times are starts of seconds.
+        last_simulated_s = at_s - 1  # The balancer notes the start of a second, not its end.
         age_s = max(0.0, last_simulated_s - balancer.in_sync_at_s)
 
         add = self.events.add_sample
@@ -175,15 +182,6 @@ class Sampler:
     def _sample_balancer_answer(self, at_s: int, live_backends: int) -> None:
         page_ms = self.latencies.draw_page_ms() if live_backends else None
         self.events.add_sample(at_s, "lb_answer_ms", "balancer", _if_in_time(page_ms))
-
-    def _sample_deploy(self, at_s: int) -> None:
-        services = self.services
-        deploys = services.deploys
-        result = deploys.simulate_deploy(at_s, services.vault, services.servers, services.balancer)
-
-        self.events.add_sample(at_s, "deploy_ms", "canary", result.took_ms, result.reason)
-        for step in DEPLOY_STEPS:
-            self.events.add_sample(at_s, "deploys_failed", step, deploys.failures_by_step[step])
 
 
 def _if_in_time(took_ms: float | None, timeout_ms: float = REQUEST_TIMEOUT_MS) -> float | None:

@@ -20,6 +20,11 @@ def sum_per_node(nodes: NDArray[np.int64], amounts: Floats, node_count: int) -> 
     return np.asarray(np.bincount(nodes, amounts, node_count), np.float64)
 
 
+def satisfied_ratio(available: Floats, needed: Floats) -> Floats:
+    """Return the part of each need that is met: 0.5 for 1 of 2, and 1 for 3 of 2 or for 0 of 0."""
+    return np.divide(available, needed, out=np.ones(len(needed)), where=needed > available)
+
+
 def share_fairly(available: Floats, nodes: NDArray[np.int64], demands: Floats) -> Floats:
     """Return the CPU that each consumer gets. `available` has one entry per node.
 

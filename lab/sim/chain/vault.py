@@ -38,6 +38,7 @@ LEASE_RESTORE_S = 2.0
 LOGIN_WRITES = 10
 """One login makes this many writes to Consul (lab/probes/vault.py)."""
 LOGIN_TIMEOUT_MS = 10_000.0
+STORAGE_TIMEOUT_MS = 10_000.0
 
 
 @dataclass(slots=True)
@@ -58,20 +59,15 @@ class VaultModel:
 
         `owner_failed` says that gossip has just marked the session's node as failed.
         """
-        if self.successor is not None:
-            self._restore_leases(at_s, servers, self.successor)
-            return 0
-        if self.leader is None:
-            self._try_lock(at_s, servers)
-            return 0
+        if self.leader is not None:
+            has_renewed = self._keep_session(at_s, servers, owner_failed=owner_failed)
+            return int(has_renewed)
 
-        session_age_s = at_s - self.renewed_at_s
-        if owner_failed or session_age_s > SESSION_EXPIRY_S:
-            self.leader = None
-            self.lock_free_from_s = at_s + LOCK_DELAY_S
-        elif session_age_s >= RENEW_EVERY_S and _write_succeeds(at_s, servers, RENEW_TIMEOUT_MS):
-            self.renewed_at_s = at_s
-            return 1
+        # A fail-over has two phases: the lock is free, and then a successor restores the leases.
+        if self.successor is None:
+            self._try_lock(at_s, servers)
+        else:
+            self._restore_leases(at_s, servers, self.successor)
         return 0
 
     def health_codes(self, at_s: float, servers: ConsulServers) -> list[int | None]:
@@ -80,19 +76,21 @@ class VaultModel:
 
     def draw_login_ms(self, at_s: float, servers: ConsulServers) -> float | None:
         """Return the latency of a login, whose writes follow each other, or None if it fails."""
-        writes_ms = []
-        for _ in range(LOGIN_WRITES):
-            write_ms = servers.draw_write_ms(at_s)
-            if write_ms is None:
-                return None
-            writes_ms.append(write_ms)
-        if self.leader is None:
+        took_ms = servers.draw_transaction_ms(at_s, self.costs.login_ms, LOGIN_WRITES)
+        if took_ms is None or took_ms > LOGIN_TIMEOUT_MS or self.leader is None:
             return None
+        return took_ms
 
-        # Each write's latency includes a wait for all queries that Consul has yet to answer. In
-        # fact that queue gets shorter during the login, so the later writes wait less.
-        took_ms = self.costs.login_ms + sum(writes_ms) - servers.queries.drained_ms(LOGIN_WRITES)
-        return took_ms if took_ms <= LOGIN_TIMEOUT_MS else None
+    def _keep_session(self, at_s: int, servers: ConsulServers, *, owner_failed: bool) -> bool:
+        """Let the leader renew its session if due, or lose it. Return whether it renewed."""
+        session_age_s = at_s - self.renewed_at_s
+        if owner_failed or session_age_s > SESSION_EXPIRY_S:
+            self.leader = None
+            self.lock_free_from_s = at_s + LOCK_DELAY_S
+        elif session_age_s >= RENEW_EVERY_S and _write_succeeds(at_s, servers, RENEW_TIMEOUT_MS):
+            self.renewed_at_s = at_s
+            return True
+        return False
 
     def _health_code(self, instance: int, at_s: float, servers: ConsulServers) -> int | None:
         if instance in self.sealed:
@@ -112,7 +110,7 @@ class VaultModel:
 
     def _restore_leases(self, at_s: int, servers: ConsulServers, successor: int) -> None:
         """Let the successor work for a second, after which it may lead or have sealed itself."""
-        if not _write_succeeds(at_s, servers, LOGIN_TIMEOUT_MS):
+        if not _write_succeeds(at_s, servers, STORAGE_TIMEOUT_MS):
             self.sealed.add(successor)
             self.successor = None
         elif at_s >= self.restoring_until_s:

@@ -7,10 +7,10 @@ free one, and registers an instance of that service. It loses the lock when goss
 as failed or left (images/workload/registration.py). The instance of a failed agent stays in the
 catalog as critical, and that of an agent that left is deleted.
 
-If the service of a query has no instance, Consul 1.2 has no entry to watch, and waits instead
-on the nearest *branch* of its radix tree of names. Such a query is woken whenever any instance on
-that branch is added or deleted. The canary service of the lab's test deploys is on that branch, and
-all the pods' services are assumed to be, which holds for up to 26 of them.
+Any registration or deletion also wakes the queries of all services that have no instance. For such
+a service Consul 1.2 has no entry to watch, so it watches the whole *branch* of its tree of names.
+The names workload-a to workload-z share one branch with the canary of the lab's test deploys. The
+model assumes that for any number of names.
 
 Sources: consul agent/consul/state/catalog.go (CheckServiceNodes, maxIndexForService) and issue
 4810; go-immutable-radix SeekPrefixWatch.
@@ -19,23 +19,29 @@ Sources: consul agent/consul/state/catalog.go (CheckServiceNodes, maxIndexForSer
 import numpy as np
 from numpy.typing import NDArray
 
-NOT_SERVING, SERVING, FAILED, LEFT = range(4)
-"""The catalog has a pod in one of these states. The last two are those of its agent."""
+# The catalog has a pod in one of these states.
+NOT_SERVING = 0  # Its check does not pass yet, or any more. Its agent is up, so it keeps its lock.
+SERVING = 1
+FAILED = 2  # Its agent has failed.
+LEFT = 3  # Its agent has left.
 
 
 class WorkloadServices:
     """Tracks which pod has which service name. The names are numbers from 0.
+
+    Each name is either in `_free_names` or in `_lock_holder_of`. `name_of` lists the instances, so
+    it also has failed pods, which have lost the lock. `instances` counts them by name.
 
     A pod is assumed to get a free name at once, however slow Consul is.
     """
 
     def __init__(self, services: int) -> None:
         """Start with pod k as the only instance of service k."""
-        self.instances = np.ones(services, np.int64)  # Critical instances count too.
-        self.name_of = {pod: pod for pod in range(services)}  # A pod can keep it without the lock.
+        self.instances = np.ones(services, np.int64)
+        self.name_of = {pod: pod for pod in range(services)}
         self._lock_holder_of = {name: name for name in range(services)}
 
-        # These two are sets that keep their order, so that the newest entry can be taken first.
+        # These two are sets that keep their order, so that a seed always gives the same pairs.
         self._free_names: dict[int, None] = {}
         self._nameless_pods: dict[int, None] = {}
 
@@ -48,13 +54,15 @@ class WorkloadServices:
         self._has_branch_changed = True
 
     def simulate_second(self, states: NDArray[np.int8]) -> NDArray[np.int64]:
-        """Apply each pod's state, by its number. Return the services whose queries are woken."""
-        known = len(self._last_states)
-        changed_pods = np.flatnonzero(states[:known] != self._last_states)
-        new_pods = known + np.flatnonzero(states[known:] != NOT_SERVING)
-        for pod in (*changed_pods, *new_pods):
-            self._apply_state(int(pod), int(states[pod]))
-        self._last_states = states
+        """Apply each pod's state, and return the services whose queries are woken.
+
+        `states` is indexed by the pods' numbers, so it grows with each new pod.
+        """
+        last_states = np.full(len(states), NOT_SERVING, np.int8)
+        last_states[: len(self._last_states)] = self._last_states
+        for pod in np.flatnonzero(states != last_states).tolist():
+            self._apply_state(pod, int(states[pod]))
+        self._last_states = states.copy()
 
         # Pods without a name take the free ones.
         while self._free_names and self._nameless_pods:
@@ -72,26 +80,32 @@ class WorkloadServices:
         return woken
 
     def _apply_state(self, pod: int, state: int) -> None:
-        """Update the lock and the instance of a pod whose state has just changed."""
         self._nameless_pods.pop(pod, None)
 
-        if pod in self.name_of and state != NOT_SERVING:
-            name = self.name_of[pod]
-            self._changed_names.append(name)
-            if state == FAILED:
-                self._release_lock(pod, name)
-            elif state == LEFT:
-                self._release_lock(pod, name)
-                self._deregister(pod, name)
-            elif name in self._free_names:
-                # The pod was wrongly marked as failed, and takes its lock again.
-                del self._free_names[name]
-                self._lock_holder_of[name] = pod
-            elif self._lock_holder_of[name] != pod:
-                # The pod has come back to find its name taken.
-                self._deregister(pod, name)
+        if pod not in self.name_of:
+            if state == SERVING:
+                self._nameless_pods[pod] = None
+            return
+        if state == NOT_SERVING:
+            return
 
-        if state == SERVING and pod not in self.name_of:
+        name = self.name_of[pod]
+        self._changed_names.append(name)
+        if state == SERVING:
+            self._reclaim_name(pod, name)
+        elif state == FAILED:
+            self._release_lock(pod, name)
+        elif state == LEFT:
+            self._release_lock(pod, name)
+            self._deregister(pod, name)
+
+    def _reclaim_name(self, pod: int, name: int) -> None:
+        """Let a pod that serves again take back its lock, or give up a name that another took."""
+        if name in self._free_names:
+            del self._free_names[name]
+            self._lock_holder_of[name] = pod
+        elif self._lock_holder_of[name] != pod:
+            self._deregister(pod, name)
             self._nameless_pods[pod] = None
 
     def _release_lock(self, pod: int, name: int) -> None:

@@ -20,8 +20,9 @@ from lab.history.history import Event
 from lab.sim.chain.agents import PodAgents
 from lab.sim.chain.catalog import Catalog
 from lab.sim.chain.consul import ConsulServers
+from lab.sim.chain.deploys import DEPLOY_INTERVAL_S
 from lab.sim.chain.latencies import REQUESTS_CSV_HEADER, Latencies, RequestBatch
-from lab.sim.chain.lifecycle import NodeChange, PodStep
+from lab.sim.chain.lifecycle import NodeChange, PodEvent, PodTransition
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
 from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
@@ -31,7 +32,7 @@ from lab.sim.chain.rolling_update import RollingUpdater, Scaling
 from lab.sim.chain.sampling import Sampler
 from lab.sim.chain.services import Services
 
-UNREPORTED_POD_CHANGES = ("started", "stopping")
+UNREPORTED_POD_EVENTS = (PodEvent.STARTED, PodEvent.SIGNALLED)
 """The models need these changes of a pod's containers, but Kubernetes does not report them."""
 
 ProgressCallback = Callable[[int, int], None]
@@ -76,15 +77,17 @@ class Simulation:
 
         self.plan = plan
         self.platform = Platform(_cluster_setup(experiment, plan), costs, rng)
-        self.updater = RollingUpdater(plan.pods)
-        self.agents = PodAgents(plan.pods, plan.end_s - plan.outage_begin_s, costs, rng)
+        self.rolling_updater = RollingUpdater(plan.pod_count)
+        replacing_s = plan.end_s - plan.outage_begin_s  # No pod is replaced in the steady phase.
+        self.agents = PodAgents(plan.pod_count, replacing_s, costs, rng)
 
-        catalog = Catalog(plan.pods, pods_max=self.agents.members_max)
+        catalog = Catalog(plan.pod_count, pods_max=self.agents.members_max)
         queries = create_queries(experiment, plan, costs)
         self.services = Services(ConsulServers(catalog, costs, rng, queries))
         self.latencies = Latencies(self.platform, costs, rng)
         self._uses_balancer = experiment.workload.through == "balancer"
         self._lines_before_time_lapse = 0.0
+        self._fitted_run_count = len(header.get("calibration", {}).get("runs", ()))
 
         self.events = EventCollector()
         self.sampler = Sampler(
@@ -93,52 +96,57 @@ class Simulation:
         record_run_start(self.events, experiment, plan, self.platform, header)
 
     def simulate_second(self, at_s: int) -> None:
-        """Simulate the second that starts at `at_s`, and take the samples at its end."""
-        self._advance_time_lapse(at_s)
+        self._record_time_lapse(at_s)
+        self.platform.write_backlog(self.plan.time_lapse_lines(at_s))
         load = self._next_load(at_s)
         cluster_changes = self.platform.simulate_second(float(at_s), load)
         for cluster_change in cluster_changes:
             self._record_cluster_change(at_s, cluster_change)
 
-        pod_steps = [change for change in cluster_changes if isinstance(change, PodStep)]
-        member_changes = self.agents.simulate_second(at_s, self.platform, pod_steps)
+        pod_changes = [change for change in cluster_changes if isinstance(change, PodTransition)]
+        member_changes = self.agents.simulate_second(at_s, self.platform, pod_changes)
         for change in member_changes:
             member = change.member_name
-            self.events.add(change.at_s, "member_change", member=member, state=change.state)
+            self.events.add(change.at_s, "member_change", member=member, state=change.status)
 
-        self.services.simulate_second(at_s, member_changes, pod_steps)
+        self.services.simulate_second(at_s, member_changes, pod_changes)
         self._record_requests(at_s, load)
-        self.sampler.take_samples(at_s + 1, is_broker_up=load.broker_up)
+
+        end_s = at_s + 1
+        self.sampler.take_samples(end_s, is_broker_up=load.broker_up)
+        if end_s % DEPLOY_INTERVAL_S == 0:
+            self.sampler.record_deploy(end_s, self.services.simulate_deploy(end_s))
 
     def finish_run(self) -> SimulationOutput:
         """End the history, and add to its opening event how far the run can be trusted."""
         record_run_end(self.events, self.plan, self.platform)
-        events = self.events.sorted_events()
+        opening, *later_events = self.events.sorted_events()  # The opening event sorts first.
 
-        opening = events[0]
-        fitted_runs = len(opening["calibration"].get("runs", ()))
-        fidelity = [*_fidelity_notes(fitted_runs), *self.agents.caveats()]
-        events[0] = replace(opening, fields={**opening.fields, "fidelity": fidelity})
-        return SimulationOutput(events, [REQUESTS_CSV_HEADER, *self.latencies.request_lines])
+        fidelity = [*_fidelity_notes(self._fitted_run_count), *self.agents.caveats()]
+        opening = replace(opening, fields={**opening.fields, "fidelity": fidelity})
+        requests = [REQUESTS_CSV_HEADER, *self.latencies.request_lines]
+        return SimulationOutput([opening, *later_events], requests)
 
-    def _advance_time_lapse(self, at_s: int) -> None:
-        """Advance the *time-lapse*, which writes the logs of a long outage during a short one."""
+    def _record_time_lapse(self, at_s: int) -> None:
+        """Record the *time-lapse*, in which pods write a long outage's logs during a short one.
+
+        time since the outage began   event     what happens
+        begin_s                       "pause"   The broker pauses, and the writing begins.
+        rest_at_s                     "rest"    The writing ends.
+        return_s                      "end"     The broker returns.
+        """
         lapse = self.plan.time_lapse
         if lapse is None:
             return
 
-        # The writing begins with the broker's pause, and is followed by a rest until it returns.
-        # These three times count from the start of the outage.
-        outage_s = self.plan.outage_begin_s
-        if at_s - outage_s == math.floor(lapse.begin_s):
+        outage_begin_s = self.plan.outage_begin_s
+        if at_s == outage_begin_s + math.floor(lapse.begin_s):
             self._lines_before_time_lapse = self.platform.lines.written
-            self.events.add(outage_s + lapse.begin_s, "backlog", state="pause")
-            self.events.add(outage_s + lapse.rest_at_s, "backlog", state="rest")
-        if at_s - outage_s == math.floor(lapse.return_s):
-            written = round(self.platform.lines.written - self._lines_before_time_lapse)
-            self.events.add(outage_s + lapse.return_s, "backlog", state="end", written=written)
-
-        self.platform.write_backlog(self.plan.time_lapse_lines(at_s))
+            self.events.add(outage_begin_s + lapse.begin_s, "backlog", state="pause")
+            self.events.add(outage_begin_s + lapse.rest_at_s, "backlog", state="rest")
+        if at_s == outage_begin_s + math.floor(lapse.return_s):
+            lines = round(self.platform.lines.written - self._lines_before_time_lapse)
+            self.events.add(outage_begin_s + lapse.return_s, "backlog", state="end", written=lines)
 
     def _next_load(self, at_s: int) -> PlatformLoad:
         """Advance a rolling update, if one is active, and return what acts on the platform."""
@@ -147,7 +155,7 @@ class Simulation:
         if update is None:
             scaling = Scaling(plan.pods_wanted(at_s))
         else:
-            scaling = self.updater.simulate_second(at_s, self.platform.pods, update.pause_s)
+            scaling = self.rolling_updater.simulate_second(at_s, self.platform.pods, update.pause_s)
 
         return PlatformLoad(
             pages=plan.page_requests(at_s),
@@ -160,30 +168,31 @@ class Simulation:
             gossip_packets=self.agents.packets_by_pod_row(self.platform),
         )
 
-    def _record_cluster_change(self, at_s: int, change: PodStep | NodeChange) -> None:
+    def _record_cluster_change(self, at_s: int, change: PodTransition | NodeChange) -> None:
         if isinstance(change, NodeChange):
             self.events.add(at_s, "node", node=change.node, ready=change.ready)
-        elif change.new_state not in UNREPORTED_POD_CHANGES:
+        elif change.event not in UNREPORTED_POD_EVENTS:
             pod = f"app-{change.pod}"
-            reason = "DeletionByTaintManager" if change.new_state == "evicting" else ""
+            reason = "DeletionByTaintManager" if change.event is PodEvent.EVICTING else ""
             self.events.add(
-                at_s, "pod", pod=pod, node=change.node, change=change.new_state, reason=reason
+                at_s, "pod", pod=pod, node=change.node, change=change.event.value, reason=reason
             )
 
     def _record_requests(self, at_s: int, load: PlatformLoad) -> None:
         platform = self.platform
-        profile = "flood" if self.plan.is_flooding(at_s) else "steady"
+        profile = "flood" if self.plan.is_log_burst_on(at_s) else "steady"
         has_route = not self._uses_balancer or self.services.count_live_backends(platform) > 0
 
         pages = RequestBatch(profile, "page", load.pages, platform.page_pod_rows(), has_route)
         self.latencies.record_requests(at_s, pages)
 
         # The requests that only write logs go to a NodePort, not through the balancer.
-        log_burst = RequestBatch(profile, "log", load.burst_requests, platform.serving_pod_rows())
+        log_burst = RequestBatch(profile, "log", load.burst_requests, platform.nodeport_pod_rows())
         self.latencies.record_requests(at_s, log_burst)
 
 
 def _costs_for_experiment(experiment: Experiment, costs: Costs) -> Costs:
+    """Adapt the costs, which hold for default settings, to the experiment's CPU limits and logs."""
     system_share = min(1.0, costs.system_share * system_share_factor(experiment.shape))
     lines_per_request = experiment.workload.lines_per_request
     return replace(costs, system_share=system_share, lines_per_request=lines_per_request)
@@ -196,20 +205,19 @@ def _cluster_setup(experiment: Experiment, plan: RunPlan) -> ClusterSetup:
         toleration_s=float(experiment.kubernetes.toleration_s),
     )
     return ClusterSetup(
-        pods=plan.pods,
-        nodes=plan.nodes,
+        pods=plan.pod_count,
+        nodes=plan.node_count,
         cap_multiple=experiment.shape.cap_multiple,
         lines_per_s=plan.requests_per_s * workload.lines_per_request,
         timers=timers,
         evicts_pods=experiment.kubernetes.evict_pods,
-        # If all pods share one Consul service, requests go to the pods of Ready nodes even through
-        # the balancer, so that stored experiments keep their results.
+        # Requests follow Consul's catalog only if each pod has its own service. With a shared one,
+        # the model sends them to the pods of Ready nodes.
         routes_by_consul=workload.through == "balancer" and bool(workload.own_services),
     )
 
 
 def _fidelity_notes(fitted_runs: int) -> list[str]:
-    """Return the sentences that tell a reader of the report what the simulation leaves out."""
     if fitted_runs:
         origin_of_costs = (
             f"Costs and latencies are fitted to {fitted_runs} runs on containers, "

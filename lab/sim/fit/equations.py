@@ -2,7 +2,8 @@
 
 A *cost* is a field of `Costs`, such as the CPU with which a *logger* ships a log line. observed.py
 divides each run into *windows* of a few seconds, in which a node is *full* (at its CPU limit, the
-*cap*) or *calm*.
+*cap*) or *calm*. Most arrays of a run have the shape (windows, nodes). The *system* is a node's
+kubelet and container runtime.
 
 An equation of the model is solved once for each window, pod or answer, and the estimate is the
 median of these values over all runs. For example, a window in which the loggers use 0.09 cores to
@@ -10,70 +11,89 @@ ship 500 lines a second gives a `line_shipped_s` of 0.09 / 500 = 180 microsecond
 """
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 import numpy as np
 
 from lab.sim.chain.parameters import Costs
+from lab.sim.fit.estimate import OBSERVATIONS_MIN, Z_95, Estimate, costs_with
 from lab.sim.fit.observed import POD_STEPS, SHIPPING_MIN_PER_S, RunObservations
 from lab.sim.fit.renewals import fit_lease_renewals
-from lab.sim.fit.store import OBSERVATIONS_MIN, Z_95, Estimate
 from lab.sim.fit.windows import Floats, Mask
 
 DEFAULT_COSTS = Costs()
 REPLACEMENTS_MIN = 3
-"""A rolling update replaces few pods, but their times hardly differ."""
+"""So few replaced pods suffice to fit the runtime's work, because their times hardly differ."""
 SINGLE_RUN_MARGIN = 0.1
 """One ratio has no scatter, so its margin is assumed. Margins are reported, but never simulated."""
 MEDIAN_DEVIATION_PER_SIGMA = 0.6745
 """Half the values of a normal distribution are within this many standard deviations."""
 
+_Fits = dict[str, Estimate | None]
+"""A cost has None if the runs show too little of it."""
+
 
 def fit_costs(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
     """Return an estimate for each cost that these runs show. This needs SciPy."""
-    line_costs_s = [_line_costs_s(run) for run in runs]
+    at_rest = _omit_unfitted(_fit_cpu_at_rest(runs))
+    system = fit_lease_renewals(runs)  # This gives `system_share` and `call_spread`.
+    starved = _omit_unfitted(_fit_starved_pods(runs, costs_with(system).system_share))
+
+    costs = costs_with(at_rest | starved)
+    others = _fit_pod_steps(runs, costs.starved_pod_cores) | _fit_latencies(runs)
+    others["calibration_excess"] = _fit_calibration_excess(runs, costs.pod_cores)
+    return at_rest | system | starved | _omit_unfitted(others)
+
+
+def _omit_unfitted(fits: _Fits) -> dict[str, Estimate]:
+    return {cost: estimate for cost, estimate in fits.items() if estimate is not None}
+
+
+def _fit_cpu_at_rest(runs: Sequence[RunObservations]) -> _Fits:
     calm_cores = [_pod_cores(run, run.is_calm, DEFAULT_COSTS.system_cores) for run in runs]
-    throttle_powers = [_throttle_powers(run) for run in runs]
-
-    estimates = _fit_median("line_shipped_s", line_costs_s)
-    estimates |= _fit_median("pod_cores", calm_cores)
-    estimates |= _fit_median("throttle_power", throttle_powers)
-    estimates |= fit_lease_renewals(runs)
-
-    # On a full node, the pods have what kubelet and runtime (the *system*) do not get.
-    share = _fitted_or_default(estimates, "system_share")
-    starved_cores = [_pod_cores(run, run.is_full, share * run.weighted_cap_cores) for run in runs]
-    estimates |= _fit_median("starved_pod_cores", starved_cores)
-
-    # While a pod is replaced, the runtime has what the other pods leave.
-    starved_pod_cores = _fitted_or_default(estimates, "starved_pod_cores")
-    for cost in POD_STEPS:
-        work_s = [_runtime_work_s(run, cost, starved_pod_cores) for run in runs]
-        estimates |= _fit_median(cost, work_s, REPLACEMENTS_MIN)
-
-    for latency in runs[0].latencies_ms:
-        estimates |= _fit_latency(latency, runs)
-    estimates |= _fit_calibration_excess(runs, _fitted_or_default(estimates, "pod_cores"))
-    return estimates
+    return {
+        "line_shipped_s": _fit_median([_line_costs_s(run) for run in runs]),
+        "pod_cores": _fit_median(calm_cores),
+        "throttle_power": _fit_median([_throttle_powers(run) for run in runs]),
+    }
 
 
-def _fitted_or_default(estimates: Mapping[str, Estimate], cost: str) -> float:
-    if cost in estimates:
-        return estimates[cost].value
-    return float(getattr(DEFAULT_COSTS, cost))
+def _fit_starved_pods(runs: Sequence[RunObservations], system_share: float) -> _Fits:
+    """Fit a pod's CPU on a full node, where the system gets only its share of the cap."""
+    cores = [_pod_cores(run, run.is_full, system_share * run.weighted_cap_cores) for run in runs]
+    return {"starved_pod_cores": _fit_median(cores)}
+
+
+def _fit_pod_steps(runs: Sequence[RunObservations], starved_pod_cores: float) -> _Fits:
+    fits = {}
+    for step in POD_STEPS:
+        work_s = [_runtime_work_s(run, step, starved_pod_cores) for run in runs]
+        fits[step] = _fit_median(work_s, REPLACEMENTS_MIN)
+    return fits
+
+
+def _fit_latencies(runs: Sequence[RunObservations]) -> _Fits:
+    """Fit the median and the spread of each log-normal latency: `read_ms`, `read_spread` ..."""
+    fits = {}
+    for name in runs[0].latencies_ms:
+        latencies_by_run = [run.latencies_ms[name] for run in runs]
+        fits[f"{name}_ms"] = _fit_median(latencies_by_run)
+        fits[f"{name}_spread"] = _fit_median([_spreads(ms) for ms in latencies_by_run if len(ms)])
+    return fits
 
 
 def _fit_median(
-    cost: str, values_by_run: Sequence[Floats], count_min: int = OBSERVATIONS_MIN
-) -> dict[str, Estimate]:
-    """Return {cost: the median of all values}, or {} if there are too few values."""
+    values_by_run: Sequence[Floats], count_min: int = OBSERVATIONS_MIN
+) -> Estimate | None:
+    """Return the median of all values, or None if there are too few."""
     finite_by_run = [values[np.isfinite(values)] for values in values_by_run]
     finite_by_run = [values for values in finite_by_run if len(values)]
     if sum(map(len, finite_by_run)) < count_min:
-        return {}
+        return None
     all_values = np.concatenate(finite_by_run)
 
     # The interval comes from the scatter between the runs, or else from that within the only one.
+    # The standard error is that of a mean, which approximates that of a median.
     if len(finite_by_run) > 1:
         scattered = np.array([np.median(values) for values in finite_by_run])
     else:
@@ -82,7 +102,7 @@ def _fit_median(
 
     median = float(np.median(all_values))
     margin = Z_95 * standard_error
-    return {cost: Estimate(median, median - margin, median + margin, seen=True, n=len(all_values))}
+    return Estimate(median, median - margin, median + margin, seen=True, n=len(all_values))
 
 
 def _line_costs_s(run: RunObservations) -> Floats:
@@ -107,32 +127,33 @@ def _throttle_powers(run: RunObservations) -> Floats:
     return np.asarray(np.log(ratio[is_usable]) / np.log(load[is_usable]))
 
 
-def _runtime_work_s(run: RunObservations, cost: str, pod_cores: float) -> Floats:
-    """Solve for each pod: the runtime's work = the step's duration x the node's spare CPU."""
+def _runtime_work_s(run: RunObservations, step: str, starved_pod_cores: float) -> Floats:
+    """Solve for each pod: the runtime's work = the step's duration x the node's spare CPU.
+
+    The calm windows give the usual number of pods and the loggers' CPU. But the runtime's work
+    fills the node, so each pod counts with what it uses on a full one.
+    """
     if not run.is_calm.any():
         return np.zeros(0)
 
-    container_cores = (run.pods * pod_cores + run.logger_cores)[run.is_calm]
+    container_cores = (run.pods * starved_pod_cores + run.logger_cores)[run.is_calm]
     used_cores = DEFAULT_COSTS.system_cores + float(np.nanmedian(container_cores))
-    work_s = run.pod_steps_s[cost] * (run.cap_cores - used_cores)
+    work_s = run.pod_steps_s[step] * (run.cap_cores - used_cores)
     return np.asarray(work_s[work_s > 0])
 
 
-def _fit_latency(latency: str, runs: Sequence[RunObservations]) -> dict[str, Estimate]:
-    """Fit the median and the spread of a log-normal latency, such as "starved_read"."""
-    logs_by_run = [np.log(run.latencies_ms[latency]) for run in runs]
-    median = _fit_median(f"{latency}_ms", [np.exp(logs) for logs in logs_by_run])
-
-    # The spread is the logarithms' standard deviation, estimated from their median deviation.
-    deviations = [np.abs(logs - np.median(logs)) for logs in logs_by_run if len(logs)]
-    spreads = [deviation / MEDIAN_DEVIATION_PER_SIGMA for deviation in deviations]
-    return median | _fit_median(f"{latency}_spread", spreads)
+def _spreads(latencies_ms: Floats) -> Floats:
+    """Return values whose median estimates the standard deviation of the latencies' logarithms."""
+    log_latencies = np.log(latencies_ms)
+    return np.asarray(np.abs(log_latencies - np.median(log_latencies)) / MEDIAN_DEVIATION_PER_SIGMA)
 
 
-def _fit_calibration_excess(
-    runs: Sequence[RunObservations], pod_cores: float
-) -> dict[str, Estimate]:
-    """Fit the ratio of the CPU use from which a node's cap was set to the model's use at rest."""
+def _fit_calibration_excess(runs: Sequence[RunObservations], pod_cores: float) -> Estimate | None:
+    """Fit how much more CPU a node used while the lab measured it for its cap than at rest.
+
+    If the lab measured 0.13 cores and the model has 0.1 at rest, that is 1.3. Each run gives only
+    one ratio, so the margin is their whole range.
+    """
     ratios = []
     for run in runs:
         if run.is_calm.any():
@@ -141,9 +162,8 @@ def _fit_calibration_excess(
 
     ratios = [ratio for ratio in ratios if math.isfinite(ratio)]
     if not ratios:
-        return {}
+        return None
 
     mean = float(np.mean(ratios))
     margin = float(np.ptp(ratios)) if len(ratios) > 1 else SINGLE_RUN_MARGIN
-    estimate = Estimate(mean, mean - margin, mean + margin, seen=True, n=len(ratios))
-    return {"calibration_excess": estimate}
+    return Estimate(mean, mean - margin, mean + margin, seen=True, n=len(ratios))

@@ -2,14 +2,17 @@
 
 A *cost* is a field of `Costs`, such as the CPU with which a pod's *logger* ships a log line. Most
 differ between a node that is *full*, because it keeps running into its CPU limit (the *cap*), and
-one that is *calm*. So the run is divided into windows (windows.py), in each of which a node counts
-as full, calm or neither. CPU use, lease renewals and latencies are then sorted by these states.
+one that is *calm*. So the run is divided into windows of 6 s (windows.py), and each node is
+classified in each window. CPU use, lease renewals and latencies are then sorted by these classes.
+
+In the shapes of arrays, W is the number of windows, and N that of app nodes.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
+from typing import NamedTuple
 
 import numpy as np
 
@@ -43,18 +46,28 @@ SERVERS_SLOW_MS = 100.0
 through an agent says nothing about the agent."""
 
 POD_STEPS = {
-    "create_s": ("scheduled", "alive"),
-    "stop_s": ("terminating", "left"),
-    "remove_s": ("left", "deleted"),
+    "create_s": ("scheduled", "alive"),  # The pod's Consul agent joins once its container runs.
+    "stop_s": ("terminating", "left"),  # The agent leaves when it gets the signal to stop.
+    "remove_s": ("left", "deleted"),  # The pod is deleted once its containers are removed.
 }
 """Each of these costs is the runtime's work between two changes of a pod or of its agent."""
 
 
+class _NodeClasses(NamedTuple):
+    """Classifies each node in each window. All masks have the shape (W, N)."""
+
+    is_at_cap: Mask  # This and the next class select the latencies.
+    is_below_cap: Mask
+    is_full: Mask  # The node is at its cap, and nothing distorts the CPU of its pods.
+    is_calm: Mask  # It is below its cap, and nothing distorts the CPU of its pods.
+    is_kubelet_starved: Mask  # It is at its cap because its loggers ship a backlog.
+
+
 @dataclass(frozen=True, slots=True)
 class RunObservations:
-    """Holds the observations of one run. The shapes of arrays count W windows and N app nodes."""
+    """Holds the observations of one run."""
 
-    shape: Shape  # These are the experiment's settings for the nodes' CPU limits and weights.
+    node_shape: Shape  # These are the experiment's settings for the nodes' CPU limits and weights.
     cap_cores: float
     calibrated_cores: float  # The cap was set from this CPU use. It is NaN if the history lacks it.
     shipped_per_s: Floats  # (W,) log lines that reached the broker
@@ -65,13 +78,13 @@ class RunObservations:
     is_full: Mask  # (W, N)
     is_calm: Mask  # (W, N)
     renewal_gaps_s: Floats  # Starved kubelets left these times between two lease renewals.
-    latencies_ms: Mapping[str, Floats]  # The keys are names from `Costs`, such as "starved_read".
+    latencies_ms: Mapping[str, Floats]  # The key "read" is for `read_ms` and `read_spread`.
     pod_steps_s: Mapping[str, Floats]  # The keys are those of `POD_STEPS`.
 
     @property
     def weighted_cap_cores(self) -> float:
-        """Return the cap, scaled so that kubelet and runtime get `system_share` of the result."""
-        return self.cap_cores * system_share_factor(self.shape)
+        """Return the cap x the effect of its settings on what kubelet and runtime get of it."""
+        return self.cap_cores * system_share_factor(self.node_shape)
 
 
 def read_observations(folder: Path) -> RunObservations:
@@ -81,11 +94,12 @@ def read_observations(folder: Path) -> RunObservations:
         Refused: the folder has no run on capped containers with a complete steady phase.
     """
     history = History.read(folder / HISTORY_FILE)
-    steady = history.phase_span_s("steady")
     what = f"fit the simulator to {folder}"
     if history.header.get("world") == "simulated":
         raise Refused(what, "it is a simulated run", "name runs on containers")
-    if steady is None or history.first_event("phase", phase="steady", state="end") is None:
+
+    steady = _completed_steady_span_s(history)
+    if steady is None:
         raise Refused(what, "its steady phase was not completed", "name completed runs")
 
     caps = history.sizing.caps
@@ -93,57 +107,73 @@ def read_observations(folder: Path) -> RunObservations:
         raise Refused(what, "its nodes had no caps", "name runs with shape.capped")
 
     steady_begin_s, steady_end_s = steady
-    begin_s = max(steady_begin_s + SKIPPED_STARTUP_S, history.sized_at_s(steady_end_s))
+    caps_sized_at_s = history.sized_at_s(steady_end_s=steady_end_s)
+    begin_s = max(steady_begin_s + SKIPPED_STARTUP_S, caps_sized_at_s)
     return _observe(TimeWindows(history, begin_s), caps.app_cap_cores, folder)
+
+
+def _completed_steady_span_s(history: History) -> tuple[float, float] | None:
+    has_ended = history.first_event("phase", phase="steady", state="end") is not None
+    return history.phase_span_s("steady") if has_ended else None
 
 
 def _observe(windows: TimeWindows, cap_cores: float, folder: Path) -> RunObservations:
     history = windows.history
-    throttled = windows.means_per_node("node_throttled_ratio")
-    logger_cores = windows.means_per_node("sidecar_cpu_cores")
-    shipped_per_s = windows.means("shipped_lines_per_s", "logs")
+    classes = _classify_nodes(windows, cap_cores)
 
-    # Two kinds of windows would distort the CPU of a pod: no cost includes the work of creating
-    # pods, and pods use more CPU without a broker.
-    creates_pods = (windows.means("pods_pending", "lab") > 0)[:, None]
-    is_shipping = (shipped_per_s >= SHIPPING_MIN_PER_S)[:, None]
-    is_at_cap = throttled >= FULL_THROTTLED_RATIO
-    is_below_cap = throttled < CALM_THROTTLED_RATIO
-
-    has_busy_loggers = logger_cores >= BUSY_LOGGERS_CAP_SHARE * cap_cores
-    has_backlog = windows.means_per_node("log_backlog_bytes") >= BUSY_BACKLOG_BYTES
-    is_kubelet_starved = is_at_cap & has_busy_loggers & has_backlog
-
-    pages = windows.assign(_read_page_latencies(folder))
-    full_ms = _latencies_ms(windows, pages, is_at_cap)
-    calm_ms = _latencies_ms(windows, pages, is_below_cap)
+    pages = windows.place_in_windows(_read_page_latencies(folder))
+    at_cap_ms = _latencies_ms(windows, pages, classes.is_at_cap)
+    below_cap_ms = _latencies_ms(windows, pages, classes.is_below_cap)
+    starved_ms = {f"starved_{name}": values for name, values in at_cap_ms.items()}
 
     return RunObservations(
         cap_cores=cap_cores,
         calibrated_cores=_calibrated_cores(history),
-        shipped_per_s=shipped_per_s,
+        shipped_per_s=windows.means("shipped_lines_per_s", "logs"),
         cores=windows.means_per_node("node_cpu_cores"),
-        logger_cores=logger_cores,
-        throttled_ratio=throttled,
+        logger_cores=windows.means_per_node("sidecar_cpu_cores"),
+        throttled_ratio=windows.means_per_node("node_throttled_ratio"),
         pods=windows.pods_per_node(),
+        is_full=classes.is_full,
+        is_calm=classes.is_calm,
+        renewal_gaps_s=_renewal_gaps_s(windows, classes.is_kubelet_starved),
+        latencies_ms=starved_ms | below_cap_ms,
+        pod_steps_s=_pod_step_durations_s(history),
+        node_shape=Shape.model_validate(history.header["experiment"]["shape"]),
+    )
+
+
+def _classify_nodes(windows: TimeWindows, cap_cores: float) -> _NodeClasses:
+    throttled = windows.means_per_node("node_throttled_ratio")
+    is_at_cap = throttled >= FULL_THROTTLED_RATIO
+    is_below_cap = throttled < CALM_THROTTLED_RATIO
+
+    # Two kinds of windows would distort the CPU of a pod: no cost includes the work of creating
+    # pods, and pods use more CPU without a broker. These masks are (W, 1), for all nodes alike.
+    creates_pods = windows.means("pods_pending", "lab")[:, np.newaxis] > 0
+    is_shipping = windows.means("shipped_lines_per_s", "logs")[:, np.newaxis] >= SHIPPING_MIN_PER_S
+
+    logger_cores = windows.means_per_node("sidecar_cpu_cores")
+    has_busy_loggers = logger_cores >= BUSY_LOGGERS_CAP_SHARE * cap_cores
+    has_backlog = windows.means_per_node("log_backlog_bytes") >= BUSY_BACKLOG_BYTES
+    return _NodeClasses(
+        is_at_cap=is_at_cap,
+        is_below_cap=is_below_cap,
         is_full=is_at_cap & ~creates_pods,
         is_calm=is_below_cap & ~creates_pods & is_shipping,
-        renewal_gaps_s=_renewal_gaps_s(windows, is_kubelet_starved),
-        latencies_ms={f"starved_{name}": values for name, values in full_ms.items()} | calm_ms,
-        pod_steps_s=_pod_step_durations_s(history),
-        shape=Shape.model_validate(history.header["experiment"]["shape"]),
+        is_kubelet_starved=is_at_cap & has_busy_loggers & has_backlog,
     )
 
 
 def _calibrated_cores(history: History) -> float:
     """Return the CPU use from which the lab set a node's cap, or NaN if the history lacks it."""
+    sizing = history.sizing.sizing
+    if sizing:
+        return float(sizing.app_use_cores or np.nan)
+
     # Older runs have the figure in their settings.
     settings = history.prepared_settings or history.header["settings"]
     use_cores = (settings.get("calibration") or {}).get("use_cores")
-
-    sizing = history.sizing.sizing
-    if sizing:
-        use_cores = sizing.app_use_cores
     return float(use_cores or np.nan)
 
 
@@ -153,7 +183,10 @@ def _renewal_gaps_s(windows: TimeWindows, is_starved: Mask) -> Floats:
     for column, node in enumerate(windows.nodes):
         for earlier_s, later_s in pairwise(_renewal_times_s(windows, node)):
             middle_s = (earlier_s + later_s) / 2
-            if middle_s >= windows.begin_s and is_starved[windows.index_at(middle_s), column]:
+            if (
+                middle_s >= windows.begin_s
+                and is_starved[windows.clamped_index_at(middle_s), column]
+            ):
                 gaps_s.append(later_s - earlier_s)
     return np.array(gaps_s)
 
@@ -175,7 +208,7 @@ def _latencies_ms(
 ) -> dict[str, Floats]:
     """Return the latencies of reads, pages and calls to the runtime, on the (W, N) wanted nodes."""
     # A read or a page does not say which node served it, so all nodes must be wanted.
-    are_all_wanted = np.asarray(is_wanted.all(axis=1))
+    are_all_wanted = np.asarray(is_wanted.all(axis=1))  # (W,)
     are_servers_fast = windows.means("consul_read_ms", "servers") <= SERVERS_SLOW_MS
     reads = windows.samples("agent_read_ms", "agents")
 

@@ -18,8 +18,8 @@ from statistics import NormalDist
 import numpy as np
 
 from lab.sim.chain.parameters import Costs, Timers
+from lab.sim.fit.estimate import OBSERVATIONS_MIN, Z_95, Estimate
 from lab.sim.fit.observed import RunObservations
-from lab.sim.fit.store import OBSERVATIONS_MIN, Z_95, Estimate
 from lab.sim.fit.windows import Floats
 
 CALL_SPREAD_MAX = 2.5
@@ -37,21 +37,30 @@ def fit_lease_renewals(runs: Sequence[RunObservations]) -> dict[str, Estimate]:
         return {}
     median_s, spread = _solve_for_call_time(gaps_s)
 
-    # The gaps cannot tell the equation's two factors apart, so `lease_call_s` keeps its default.
-    defaults = Costs()
-    needed_over_granted = 1 + median_s / defaults.lease_call_s
-    cap_cores = float(np.mean([run.weighted_cap_cores for run in runs]))
-    needed_share = defaults.system_cores / cap_cores
-    granted_share = needed_share / needed_over_granted
+    share = _granted_share(median_s, float(np.mean([run.weighted_cap_cores for run in runs])))
 
     # Both estimates get the relative uncertainty of the gaps' median.
-    count = len(gaps_s)
-    scatter = float(np.std(np.log(gaps_s)))
-    factor = math.exp(Z_95 * MEDIAN_ERROR_FACTOR * scatter / math.sqrt(count))
+    factor = _interval_factor(gaps_s)
     return {
-        "system_share": Estimate.within_factor(granted_share, factor, seen=True, n=count),
-        "call_spread": Estimate.within_factor(spread, factor, seen=True, n=count),
+        "system_share": Estimate.within_factor(share, factor, len(gaps_s)),
+        "call_spread": Estimate.within_factor(spread, factor, len(gaps_s)),
     }
+
+
+def _granted_share(median_call_s: float, cap_cores: float) -> float:
+    """Solve median = lease_call_s x (needed / granted - 1) for the granted share of the CPU limit.
+
+    The gaps cannot tell slow calls from little CPU, so `lease_call_s` keeps its default.
+    """
+    defaults = Costs()
+    needed_share = defaults.system_cores / cap_cores  # That is the kubelet's CPU at rest.
+    return needed_share / (1 + median_call_s / defaults.lease_call_s)
+
+
+def _interval_factor(gaps_s: Floats) -> float:
+    """Return the factor within which the gaps' median is known, with a confidence of 95 %."""
+    log_sigma = float(np.std(np.log(gaps_s)))
+    return math.exp(Z_95 * MEDIAN_ERROR_FACTOR * log_sigma / math.sqrt(len(gaps_s)))
 
 
 def _solve_for_call_time(gaps_s: Floats) -> tuple[float, float]:
@@ -60,12 +69,13 @@ def _solve_for_call_time(gaps_s: Floats) -> tuple[float, float]:
 
     timers = Timers()
     defaults = Costs()
-    observed_logs: Floats = np.log(np.quantile(gaps_s, RENEWAL_QUANTILES))
+    log_gap_quantiles: Floats = np.log(np.quantile(gaps_s, RENEWAL_QUANTILES))
 
-    def residuals(logs: Floats) -> Floats:
-        median_s, spread = np.exp(logs)
+    # With logarithms, both parameters stay positive, and long gaps do not outweigh short ones.
+    def residuals(log_parameters: Floats) -> Floats:
+        median_s, spread = np.exp(log_parameters)
         calls_s = call_time_quantiles(median_s, spread, timers.lease_timeout_s)
-        return np.asarray(np.log(timers.lease_renew_s + calls_s) - observed_logs)
+        return np.asarray(np.log(timers.lease_renew_s + calls_s) - log_gap_quantiles)
 
     start = np.log([defaults.lease_call_s, defaults.call_spread])
     upper_bounds = [np.inf, math.log(CALL_SPREAD_MAX)]
@@ -75,20 +85,21 @@ def _solve_for_call_time(gaps_s: Floats) -> tuple[float, float]:
 
 
 def call_time_quantiles(median_s: float, spread: float, timeout_s: float) -> Floats:
-    """Return the `RENEWAL_QUANTILES` of the time T until a log-normal call beats its time-out.
+    """Return the `RENEWAL_QUANTILES` of the time until a log-normal call beats its time-out.
 
-    A call that reaches `timeout_s` is repeated. If that happens with the probability q, then
-    P(T > n x timeout_s + r) = q ** n x P(call > r), for any r below the time-out. For example, with
-    q = 0.5, the 0.9 quantile has n = 3 time-outs, and a last call with P(call > r) = 0.8.
+    A call that reaches `timeout_s` is repeated. So the *tail*, the probability of taking longer
+    than a given time, is `timeout_probability ** timeouts * last_call_tail`. If half of the calls
+    time out, a tail of 0.1 is 0.5 ** 3 * 0.8: three time-outs, and a call that 80 % exceed.
     """
     normal = NormalDist()
     timeout_probability = _clamp(1 - normal.cdf(math.log(timeout_s / median_s) / spread))
 
     times_s = []
     for quantile in RENEWAL_QUANTILES:
-        timeouts = math.floor(math.log(1 - quantile) / math.log(timeout_probability))
-        last_call_quantile = _clamp(1 - (1 - quantile) / timeout_probability**timeouts)
-        last_call_s = median_s * math.exp(spread * normal.inv_cdf(last_call_quantile))
+        tail = 1 - quantile
+        timeouts = math.floor(math.log(tail) / math.log(timeout_probability))
+        last_call_tail = tail / timeout_probability**timeouts
+        last_call_s = median_s * math.exp(spread * normal.inv_cdf(_clamp(1 - last_call_tail)))
         times_s.append(timeouts * timeout_s + last_call_s)
     return np.array(times_s)
 

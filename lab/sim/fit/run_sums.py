@@ -16,6 +16,8 @@ from lab.sim.fit.windows import Floats
 
 LOGARITHM_OFFSET = 0.01
 """This is added to a measure before its logarithm is taken, since a measure can be 0."""
+DIVISOR_MIN_S = 1e-9
+"""This avoids a division by zero. Pods that wait although none was evicted give a huge measure."""
 
 
 class RunSums(NamedTuple):
@@ -31,22 +33,21 @@ class RunSums(NamedTuple):
     member_s: float  # Member-seconds of members that were listed as alive
 
     def log_measures(self) -> Floats:
-        """Return the logarithms of the five measures. A ratio with nothing to divide is 0."""
-        since_eviction_s = max(self.since_eviction_s, 1e-9)
-        measures = [
-            self.pending_s / since_eviction_s,
-            self.until_left_s / since_eviction_s,
-            self.terminating_s / since_eviction_s,
-            self.not_ready_s / max(self.node_losses, 1.0),
-            1000 * self.failures / max(self.member_s, 1e-9),
-        ]
-        return np.log(np.array(measures) + LOGARITHM_OFFSET)
+        since_eviction_s = max(self.since_eviction_s, DIVISOR_MIN_S)
+        measures = {
+            "pending_share": self.pending_s / since_eviction_s,
+            "until_left_share": self.until_left_s / since_eviction_s,
+            "terminating_share": self.terminating_s / since_eviction_s,
+            "not_ready_s_per_loss": self.not_ready_s / max(self.node_losses, 1),
+            "failures_per_1000_member_s": 1000 * self.failures / max(self.member_s, DIVISOR_MIN_S),
+        }
+        return np.log(np.array(list(measures.values())) + LOGARITHM_OFFSET)
 
 
-def sum_run_measures(history: History) -> RunSums:
+def sums_of_run(history: History) -> RunSums:
     """Return the sums of a real or simulated run, from the end of its steady phase on."""
-    _, begin_s = history.phase_span_s("steady") or (0.0, 0.0)
-    _, end_s = history.phase_span_s("recovery") or (0.0, history.end_s)
+    begin_s = _phase_end_s(history, "steady", default_s=0.0)
+    end_s = _phase_end_s(history, "recovery", default_s=history.end_s)
 
     def events_in_span(kind: str) -> list[Event]:
         return [event for event in history.events_of(kind) if begin_s <= event.at_s <= end_s]
@@ -57,14 +58,12 @@ def sum_run_measures(history: History) -> RunSums:
     departures = [event for event in member_changes if event["state"] == "left"]
     left_at_s = {event["member"]: event.at_s for event in departures}
 
-    # An agent that never left counts until the end of the run.
-    until_left_s = [
-        max(0.0, left_at_s.get(pod, end_s) - at_s) for pod, at_s in evicted_at_s.items()
-    ]
+    # An agent has the name of its pod. One that never left counts until the end of the run.
+    delays_s = [max(0.0, left_at_s.get(pod, end_s) - at_s) for pod, at_s in evicted_at_s.items()]
 
     return RunSums(
         pending_s=_integrate(history, "pods_pending", begin_s, end_s),
-        until_left_s=sum(until_left_s),
+        until_left_s=sum(delays_s),
         terminating_s=_integrate(history, "pods_terminating", begin_s, end_s),
         since_eviction_s=sum(end_s - at_s for at_s in evicted_at_s.values()),
         not_ready_s=_integrate(history, "nodes_not_ready", begin_s, end_s),
@@ -76,8 +75,13 @@ def sum_run_measures(history: History) -> RunSums:
 
 def sum_over_runs(histories: Iterable[History]) -> RunSums:
     """Return each field's total over these runs."""
-    sums_by_run = np.array([sum_run_measures(history) for history in histories], float)
+    sums_by_run = np.array([sums_of_run(history) for history in histories], float)
     return RunSums(*sums_by_run.sum(axis=0))
+
+
+def _phase_end_s(history: History, phase: str, default_s: float) -> float:
+    _, end_s = history.phase_span_s(phase) or (0.0, default_s)
+    return end_s
 
 
 def _integrate(history: History, series: str, begin_s: float, end_s: float) -> float:

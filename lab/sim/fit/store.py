@@ -1,4 +1,4 @@
-"""Loads and stores calibrations, which are the simulator's fitted costs with their origin.
+"""Defines and loads calibrations, which are the simulator's fitted costs with their origin.
 
 The *costs* say how much CPU and time things take in the simulator, and are fitted to runs on
 containers. Two calibrations come with the lab. If the user has made one with `lab calibrate --sim`,
@@ -9,11 +9,11 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
-from typing import Any, Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.sim.chain.parameters import Costs
+from lab.sim.fit.estimate import Estimate, costs_with
 
 BUILTIN_CALIBRATION = Path(__file__).resolve().parents[1] / "chain" / "calibration.json"
 PER_POD_CALIBRATION = BUILTIN_CALIBRATION.with_name("calibration-per-pod.json")
@@ -21,51 +21,27 @@ PER_POD_CALIBRATION = BUILTIN_CALIBRATION.with_name("calibration-per-pod.json")
 so that stored experiments with a shared service keep their results."""
 USER_CALIBRATION_FILE = "simulator-calibration.json"
 
-OBSERVATIONS_MIN = 20
-"""A cost is fitted only if there are at least this many values."""
-Z_95 = 1.96
-"""A 95 % interval reaches this many standard errors to each side."""
-
-
-@dataclass(frozen=True, slots=True)
-class Estimate:
-    """Holds one fitted cost, with its 95 % interval from `low` to `high`."""
-
-    value: float
-    low: float
-    high: float
-    seen: bool  # If False, the runs hardly determine the value, and it is mostly the default.
-    n: int  # This is the number of observations.
-
-    @classmethod
-    def within_factor(cls, value: float, factor: float, *, seen: bool, n: int) -> Self:
-        """Return an estimate whose interval is relative: 6 within a factor of 2 is 3 to 12."""
-        return cls(value, value / factor, value * factor, seen, n)
-
 
 @dataclass(frozen=True, slots=True)
 class FittedRun:
-    """Identifies a run of a fit, by the name of its folder and the digest of its history."""
+    """Identifies a run by the name of its folder and the digest of its history."""
 
     name: str
     sha256: str
 
 
 @dataclass(frozen=True, slots=True)
-class SimulatorFit:
-    """Holds the result of a fit."""
+class SimulatorCalibration:
+    """Holds the estimated costs, and what they came from. The fields are the keys of its file."""
 
     parameters: Mapping[str, Estimate]  # The keys are fields of `Costs`.
     runs: Sequence[FittedRun]
     made_with: Mapping[str, str]  # These are versions, such as {"numpy": "2.4.6"}.
 
     def costs(self) -> Costs:
-        """Return the fitted costs. Those without an estimate keep their defaults."""
-        values: dict[str, Any] = {name: fit.value for name, fit in self.parameters.items()}
-        return Costs(**values)
+        return costs_with(self.parameters)
 
     def includes_run(self, sha256: str) -> bool:
-        """Return whether the history with this digest went into the fit."""
         return any(run.sha256 == sha256 for run in self.runs)
 
     def to_json(self) -> str:
@@ -74,7 +50,7 @@ class SimulatorFit:
 
 def current_calibration(
     cache: Path, experiment: Experiment | None = None
-) -> tuple[SimulatorFit, Path]:
+) -> tuple[SimulatorCalibration, Path]:
     """Return the user's calibration, or else the lab's for the experiment, together with its file.
 
     Raises:
@@ -93,8 +69,8 @@ def builtin_calibration_path(experiment: Experiment | None) -> Path:
     return BUILTIN_CALIBRATION
 
 
-def load_calibration(path: Path) -> SimulatorFit:
-    """Read a file that `SimulatorFit.to_json` wrote.
+def load_calibration(path: Path) -> SimulatorCalibration:
+    """Read a file that `SimulatorCalibration.to_json` wrote.
 
     Raises:
         Refused: the file is not a calibration.
@@ -103,7 +79,7 @@ def load_calibration(path: Path) -> SimulatorFit:
         stored = json.loads(path.read_text(encoding="utf-8"))
         parameters = {name: Estimate(**fields) for name, fields in stored["parameters"].items()}
         runs = [FittedRun(**fields) for fields in stored["runs"]]
-        calibration = SimulatorFit(parameters, runs, stored["made_with"])
+        calibration = SimulatorCalibration(parameters, runs, stored["made_with"])
         calibration.costs()  # This raises a TypeError if a parameter is no field of `Costs`.
     except (OSError, ValueError, TypeError, KeyError) as error:
         what = f"read the simulator's calibration {path}"

@@ -35,7 +35,10 @@ class WindowedSamples(NamedTuple):
 
 
 class TimeWindows:
-    """Covers a run from `begin_s` on with `count` whole windows."""
+    """Covers a run from `begin_s` on with `count` whole windows.
+
+    `nodes` has the nodes that ever had a pod, by name. They are the columns of all (W, N) arrays.
+    """
 
     def __init__(self, history: History, begin_s: float) -> None:
         self.history = history
@@ -45,26 +48,26 @@ class TimeWindows:
         pod_events = history.events_of("pod")
         self.nodes = sorted({event["node"] for event in pod_events if event.get("node")})
 
-    def index_at(self, at_s: float) -> int:
+    def clamped_index_at(self, at_s: float) -> int:
         """Return the window of a time from `begin_s` on. The last also takes any later time."""
         return min(int((at_s - self.begin_s) / WINDOW_S), self.count - 1)
 
-    def assign(self, timed_values: Sequence[tuple[float, float]]) -> WindowedSamples:
+    def place_in_windows(self, timed_values: Sequence[tuple[float, float]]) -> WindowedSamples:
         """Find the window of each (time, value), and drop those that are in none."""
-        at_s, values = np.array(timed_values, float).reshape(-1, 2).T  # This works for [] too.
+        at_s = np.array([at_s for at_s, _ in timed_values], float)
+        values = np.array([value for _, value in timed_values], float)
         windows = np.floor((at_s - self.begin_s) / WINDOW_S).astype(np.int64)
         is_inside = (windows >= 0) & (windows < self.count)
         return WindowedSamples(at_s[is_inside], values[is_inside], windows[is_inside])
 
     def samples(self, series: str, target: str) -> WindowedSamples:
-        """Return the samples of a series that have a value, and lie in a window."""
-        samples = self.history.samples(series, target)
-        return self.assign(
-            [(sample.at_s, sample.value) for sample in samples if sample.value is not None]
+        """Return the known values of a series and target, such as "lease_gap_s" of one node."""
+        stored = self.history.samples(series, target)
+        return self.place_in_windows(
+            [(sample.at_s, sample.value) for sample in stored if sample.value is not None]
         )
 
     def means(self, series: str, target: str) -> Floats:
-        """Return the (W,) means of a series."""
         samples = self.samples(series, target)
         sums = np.bincount(samples.windows, samples.values, self.count)
         counts = np.bincount(samples.windows, minlength=self.count)

@@ -1,21 +1,19 @@
-"""Allocates the arrays of a new gossip pool, and hands them to the code that Numba compiles.
+"""Allocates the arrays of a new gossip pool.
 
 Compiled code never grows an array, so the arrays have room for the worst case, such as every member
 suspecting every other. That is affordable because zeros take no memory until they are overwritten.
 state.py says what each array holds.
 """
 
-from typing import Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import numpy as np
-from numba.core import types
-from numba.experimental import structref
 from numpy.typing import NDArray
 
 from lab.sim import formulas
 from lab.sim.constants import RELAYS_MAX, Rules
 from lab.sim.gossip import broadcasts, network, packet, script, state, wheel
-from lab.sim.gossip.state import NO_ENTRY, NONE, PoolArrays
+from lab.sim.gossip.state import NONE, PoolArrays
 
 
 class _TickSchedule(NamedTuple):
@@ -27,6 +25,14 @@ class _TickSchedule(NamedTuple):
 
     order: NDArray[np.int64]
     starts: NDArray[np.int64]
+
+
+class _Limits(NamedTuple):
+    """Holds one row of `LIMITS_DTYPE`."""
+
+    transmissions_max: int
+    push_pull_ms: int
+    confirmations_wanted: int
 
 
 def allocate_arrays(
@@ -45,23 +51,30 @@ def allocate_arrays(
     gossip_ticks = _draw_tick_schedule(members_max, rules.timing.gossip_interval_ms, rng)
     probe_ticks = _draw_tick_schedule(members_max, rules.timing.probe_interval_ms, rng)
 
-    # With a scale of 4, lists of 0, 1, 2, 3 ... members stand for pools of 0, 1, 5, 9 ...
+    # Two look-up tables are indexed by the length of a member's list, which gives the size of the
+    # pool. With a scale of 4, lists of 0, 1, 2, 3 ... members stand for pools of 0, 1, 5, 9 ...
     pool_sizes = [0] + [1 + scale * others for others in range(members_max)]
     limits = [_limits(length, size, rules) for length, size in enumerate(pool_sizes)]
+    suspicion_ms = [_suspicion_lengths_ms(size, rules) for size in pool_sizes]
 
+    # Each member can have one suspicion and one queued message about each other member. It claims
+    # entries for messages in blocks, of which its last may be partly empty. Block 0 is unused.
     pair_count = members_max * members_max
     broadcast_count = pair_count + (members_max + 1) * broadcasts.BLOCK_SIZE
-    queue_shape = (members_max, *broadcasts.QUEUE_LISTS_SHAPE)
+    accusers_max = 1 + _confirmations_max(rules)  # The first accuser, and those who confirm.
+    timer_count = members_max * wheel.TIMERS_PER_MEMBER + pair_count
 
     return PoolArrays(
+        # What the members know
         members=_new_members(members_max),
         views=np.zeros((members_max, members_max), np.int32),
         pairs=np.zeros((members_max, members_max), state.PAIR_DTYPE),
         member_lists=np.zeros((members_max, members_max), np.int32),
         suspicions=np.zeros(pair_count, state.SUSPICION_DTYPE),
-        accusers=np.zeros((pair_count, 1 + _confirmations_max(rules)), np.int32),
+        accusers=np.zeros((pair_count, accusers_max), np.int32),
+        # What they send
         broadcasts=np.zeros(broadcast_count, state.BROADCAST_DTYPE),
-        queue_lists=np.full(queue_shape, NONE, state.QUEUE_LIST_DTYPE),
+        buckets=np.full((members_max, *broadcasts.BUCKETS_SHAPE), NONE, state.BUCKET_DTYPE),
         packed_broadcasts=np.zeros(packet.ROWS_MAX, np.int64),
         relay_requests=np.zeros((members_max, RELAYS_MAX), state.RELAY_DTYPE),
         gossip_targets=np.zeros(rules.timing.gossip_nodes, np.int64),
@@ -69,23 +82,26 @@ def allocate_arrays(
         packet_rows=np.zeros(packet.SLOT_COUNT, np.int64),
         sockets=np.zeros((members_max, network.SOCKET_ROWS_MAX), packet.ROW_DTYPE),
         pending_sockets=np.zeros(members_max, np.int64),
+        # When things happen
         clock=np.zeros(1, state.CLOCK_DTYPE),
-        timers=np.zeros(members_max * wheel.TIMERS_PER_MEMBER + pair_count, state.TIMER_DTYPE),
+        timers=np.zeros(timer_count, state.TIMER_DTYPE),
         wheel=np.full(wheel.WHEEL_MS, NONE, np.int32),
         probe_order=probe_ticks.order,
         probe_starts=probe_ticks.starts,
         gossip_order=gossip_ticks.order,
         gossip_starts=gossip_ticks.starts,
         script=np.zeros((0, len(script.COLUMNS)), np.int64),
+        # Bookkeeping
         log=np.zeros((log_rows, len(state.LOG_COLUMNS)), np.int64),
         usage=_new_usage(),
         rng_state=np.array([seed], np.uint64),
+        # Settings
         timing=rules.timing,
         lifeguard=rules.lifeguard,
         push_pulls_max=rules.push_pulls_max,
         scale=scale,
-        by_list_length=np.array(limits, state.LIMITS_DTYPE),
-        suspicion_ms=np.array([_suspicion_lengths_ms(size, rules) for size in pool_sizes]),
+        limits_by_list_length=np.array(limits, state.LIMITS_DTYPE),
+        suspicion_ms=np.array(suspicion_ms),
     )
 
 
@@ -111,62 +127,45 @@ def _new_members(count: int) -> NDArray[Any]:
 def _new_usage() -> NDArray[Any]:
     usage = np.zeros(1, state.USAGE_DTYPE)
     usage["first_free_suspicion"] = NONE
-    # The index NO_ENTRY must never be handed out, so it counts as taken from the start.
-    usage["suspicions"] = NO_ENTRY + 1
-    usage["broadcasts"] = NO_ENTRY + broadcasts.BLOCK_SIZE
+    # NO_ENTRY is the index 0, so that a zeroed array refers to nothing. It is never handed out.
+    usage["first_unused_suspicion"] = 1
+    usage["first_unused_broadcast"] = broadcasts.BLOCK_SIZE
     return usage
 
 
 def _confirmations_max(rules: Rules) -> int:
+    """Return after how many confirmations a suspicion has its shortest length.
+
+    With the LAN's `suspicion_mult` of 4, that is 2 (memberlist state.go suspectNode).
+    """
     if not rules.lifeguard.suspicion:
         return 0
-    return max(0, rules.timing.suspicion_mult - 2)  # See memberlist state.go suspectNode.
+    return max(0, rules.timing.suspicion_mult - 2)
 
 
-def _confirmations_wanted(members: int, rules: Rules) -> int:
-    """Return how many confirmations give a suspicion its shortest length; 0 in a tiny pool."""
-    possible = members - 2  # The accuser and the suspect cannot confirm.
-    return _confirmations_max(rules) if possible >= _confirmations_max(rules) else 0
+def _confirmations_wanted(member_count: int, rules: Rules) -> int:
+    """Return `_confirmations_max`, or 0 if there are too few members to give that many."""
+    witness_count = member_count - 2  # The accuser and the suspect cannot confirm.
+    return _confirmations_max(rules) if witness_count >= _confirmations_max(rules) else 0
 
 
-def _limits(list_length: int, pool_size: int, rules: Rules) -> tuple[int, int, int]:
-    """Return the fields of `LIMITS_DTYPE`. Only simulated members can confirm a suspicion."""
-    transmissions = formulas.retransmit_limit(pool_size, rules.timing.retransmit_mult)
-    push_pull_ms = formulas.push_pull_interval_ms(pool_size, rules.timing.push_pull_ms)
-    return transmissions, push_pull_ms, _confirmations_wanted(list_length, rules)
+def _limits(list_length: int, pool_size: int, rules: Rules) -> _Limits:
+    return _Limits(
+        transmissions_max=formulas.retransmit_limit(pool_size, rules.timing.retransmit_mult),
+        push_pull_ms=formulas.push_pull_interval_ms(pool_size, rules.timing.push_pull_ms),
+        # Only simulated members can confirm, so this depends on the list instead of the pool.
+        confirmations_wanted=_confirmations_wanted(list_length, rules),
+    )
 
 
-def _suspicion_lengths_ms(members: int, rules: Rules) -> list[int]:
-    """Return a suspicion's length after 0, 1, 2 ... confirmations, in a pool of this size."""
+def _suspicion_lengths_ms(pool_size: int, rules: Rules) -> list[int]:
+    """Return a suspicion's length after 0, 1, 2 ... confirmations, as in the complete pool."""
     timing = rules.timing
-    interval_ms = timing.probe_interval_ms
-    shortest_ms = formulas.suspicion_timeout_ms(members, interval_ms, timing.suspicion_mult)
-    longest_ms = timing.suspicion_max_mult * shortest_ms
+    min_ms = formulas.suspicion_min_ms(pool_size, timing.probe_interval_ms, timing.suspicion_mult)
+    max_ms = timing.suspicion_max_mult * min_ms
 
-    wanted = _confirmations_wanted(members, rules)
+    wanted = _confirmations_wanted(pool_size, rules)
     return [
-        formulas.suspicion_duration_ms(confirmations, wanted, shortest_ms, longest_ms)
+        formulas.suspicion_duration_ms(confirmations, wanted, min_ms, max_ms)
         for confirmations in range(_confirmations_max(rules) + 1)
     ]
-
-
-@structref.register
-class _HandleType(types.StructRef):
-    """Defines the type that Numba gives to a `_Handle`."""
-
-
-class _Handle(structref.StructRefProxy):
-    """Points to a structure with the fields of `PoolArrays`."""
-
-
-_untyped_structref: Any = structref  # mypy refuses to call Numba's untyped functions.
-_untyped_structref.define_proxy(_Handle, _HandleType, list(PoolArrays._fields))
-
-
-def create_handle(arrays: PoolArrays) -> PoolArrays:
-    """Return the same arrays behind one pointer, which only compiled functions can use.
-
-    Numba would pass the tuple itself field by field, at every call.
-    """
-    untyped_handle: Any = _Handle
-    return cast("PoolArrays", untyped_handle(*arrays))

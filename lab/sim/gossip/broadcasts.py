@@ -4,30 +4,28 @@ A queue has at most one message about each other member, the message's *subject*
 sent least often go first, then *long* ones (alive) before *short* ones (suspect, dead, left), then
 newer ones. A message is deleted once it has been sent often enough.
 
-To find the next message without a search, a queue consists of doubly linked lists, each with its
-newest message first. `queue_lists[member, 2, LONG]` has the alive messages that were sent twice,
-and bit 2 of the member's `long_lists` says that this list is not empty. The messages of all members
-are entries of `pool.broadcasts`, and link to each other by index.
+To find the next message without a search, a queue is divided into *buckets*, which are doubly
+linked lists with the newest message first. `buckets[member, 2, LONG]` has the alive messages that
+were sent twice, and bit 2 of the member's `long_buckets` says that this bucket is not empty.
+
+The messages of all members are entries of `pool.broadcasts`, and link to each other by index. A
+record such as `process = pool.members[member]` is no copy: assigning to it changes the array.
 
 Source: memberlist queue.go at 1b4c746. Before PR #167 (2019-01-03), messages that were sent equally
 often had no stated order. The model uses the same order for those versions.
 """
 
+from lab.sim import constants
 from lab.sim.compiled import compiled
-from lab.sim.constants import (
-    ACCUSATION_BYTES,
-    ALIVE_BYTES,
-    COMPOUND_MESSAGE_BYTES,
-    COMPOUND_MESSAGES_MAX,
-)
+from lab.sim.constants import ACCUSATION_BYTES, ALIVE_BYTES, MESSAGE_OVERHEAD_BYTES
 from lab.sim.gossip.packet import append_message
 from lab.sim.gossip.rng import random_fraction
-from lab.sim.gossip.state import ALIVE, NO_ENTRY, NONE, PoolArrays
+from lab.sim.gossip.state import ALIVE, NO_ENTRY, NONE, PoolArrays, Record
 
 TRANSMISSIONS_MAX = 32
 """A message is sent 4 x ceil(log10(n + 1)) times, so this is enough for 10^8 members."""
 LONG, SHORT = range(2)
-QUEUE_LISTS_SHAPE = (TRANSMISSIONS_MAX + 1, 2)
+BUCKETS_SHAPE = (TRANSMISSIONS_MAX + 1, 2)
 
 BLOCK_SIZE = 16
 """A member takes entries of the shared array in blocks of this size (512 bytes), and reuses free
@@ -40,7 +38,7 @@ def enqueue(
 ) -> None:
     """Add a message to the member's queue, in place of an older one about the same subject."""
     pair = pool.pairs[member, subject]
-    if pair.broadcast_index == NO_ENTRY:
+    if pair.broadcast_index == NO_ENTRY:  # `pairs` starts as zeros, so it cannot use NONE (-1).
         pair.broadcast_index = _allocate_entry(pool, member)
     else:
         _unlink(pool, member, pair.broadcast_index)
@@ -59,52 +57,47 @@ def enqueue(
 
 @compiled
 def fill_packet(pool: PoolArrays, member: int, slot: int, room_bytes: int) -> int:
-    """Append queued messages to the packet that is being built in `slot`. Return their bytes.
+    """Append queued messages to the packet in the buffer `slot`, and return the room they take.
 
-    A large pool simulates only one member in `scale` (thinned.py). Each queued message then stands
-    for `scale` - 1 unsimulated ones, and those that would go first also take room in the packet.
+    In a thinned pool (thinned.py), that includes the room of messages that are not simulated.
     """
     process = pool.members[member]
-    queued = process.queue_length
-    transmissions = pool.by_list_length[process.list_length].transmissions
-    # A simulated message has a random place among those that it stands for.
-    jitter = random_fraction(pool) if pool.scale > 1 and queued > 0 else 0.0
+    if process.queue_length == 0:
+        return 0
+    is_thinned = pool.scale > 1
+    jitter = random_fraction(pool) if is_thinned else 0.0
 
-    packed = 0
-    times_sent = 0
-    used_bytes = 0
+    packed_count = 0
+    times_sent_min = 0  # The search for the next message continues in these buckets.
+    packed_bytes = 0
     unsimulated_bytes = 0.0
-    while packed < queued and pool.packet_rows[slot] < COMPOUND_MESSAGES_MAX:
-        free_bytes = room_bytes - used_bytes - int(unsimulated_bytes) - COMPOUND_MESSAGE_BYTES
-        index = _next_fitting_message(pool, member, times_sent, free_bytes)
+    while process.queue_length > 0 and pool.packet_rows[slot] < constants.COMPOUND_MESSAGES_MAX:
+        free_bytes = room_bytes - packed_bytes - int(unsimulated_bytes) - MESSAGE_OVERHEAD_BYTES
+        index = _next_fitting_message(pool, member, times_sent_min, free_bytes)
         if index == NONE:
             break
-
         message = pool.broadcasts[index]
-        times_sent = message.times_sent
-        content_bytes = ALIVE_BYTES if message.kind == ALIVE else ACCUSATION_BYTES
-        size_bytes = content_bytes + COMPOUND_MESSAGE_BYTES
+        size_bytes = _size_bytes(message.kind)
 
-        # With a scale of 10, about 9 x 2 unsimulated messages go before the one in position 2. But
-        # only those that were sent less often can go first, so a new message has few ahead of it.
-        sent_less_often = queued * (times_sent + jitter) / transmissions
-        position = min(packed + jitter, sent_less_often)
-        unsimulated_bytes = max(unsimulated_bytes, size_bytes * (pool.scale - 1) * position)
-        if used_bytes + unsimulated_bytes + size_bytes > room_bytes:
-            break
+        if is_thinned:
+            ahead_bytes = _unsimulated_bytes_ahead(pool, member, index, packed_count, jitter)
+            unsimulated_bytes = max(unsimulated_bytes, ahead_bytes)
+            if packed_bytes + unsimulated_bytes + size_bytes > room_bytes:
+                break  # The packet would be full before this message gets its turn.
 
         # The message stays out of the queue until the packet is full, so it is not packed twice.
         _unlink(pool, member, index)
         append_message(
             pool, slot, message.kind, message.subject, message.incarnation, message.accuser
         )
-        pool.packed_broadcasts[packed] = index
-        packed += 1
-        used_bytes += size_bytes
+        pool.packed_broadcasts[packed_count] = index
+        packed_count += 1
+        packed_bytes += size_bytes
+        times_sent_min = message.times_sent
 
-    for number in range(packed):
-        _requeue_or_delete(pool, member, pool.packed_broadcasts[number], transmissions)
-    return int(min(room_bytes, used_bytes + unsimulated_bytes))
+    for position in range(packed_count):
+        _requeue_or_delete(pool, member, pool.packed_broadcasts[position])
+    return int(min(room_bytes, packed_bytes + unsimulated_bytes))
 
 
 @compiled
@@ -117,22 +110,49 @@ def _next_fitting_message(
 
     process = pool.members[member]
     times_sent = times_sent_min
-    nonempty_lists = process.long_lists | process.short_lists
-    while nonempty_lists >> times_sent:  # A list of this or a higher count has messages.
+    nonempty_buckets = process.long_buckets | process.short_buckets
+    while nonempty_buckets >> times_sent:  # A bucket of this or a higher count has messages.
         bit = 1 << times_sent
-        if process.long_lists & bit and free_bytes >= ALIVE_BYTES:
-            return int(pool.queue_lists[member, times_sent, LONG].first)
-        if process.short_lists & bit:
-            return int(pool.queue_lists[member, times_sent, SHORT].first)
+        if process.long_buckets & bit and free_bytes >= ALIVE_BYTES:
+            return int(pool.buckets[member, times_sent, LONG].newest)
+        if process.short_buckets & bit:
+            return int(pool.buckets[member, times_sent, SHORT].newest)
         times_sent += 1
     return NONE
 
 
 @compiled
-def _requeue_or_delete(pool: PoolArrays, member: int, index: int, transmissions: int) -> None:
-    """Put a message that was just sent back into the queue, unless that was its last time."""
+def _size_bytes(kind: int) -> int:
+    return (ALIVE_BYTES if kind == ALIVE else ACCUSATION_BYTES) + MESSAGE_OVERHEAD_BYTES
+
+
+@compiled
+def _unsimulated_bytes_ahead(
+    pool: PoolArrays, member: int, index: int, packed_count: int, jitter: float
+) -> float:
+    """Estimate the bytes of unsimulated messages that would be packed before the one at `index`.
+
+    Each simulated message stands for `scale` messages, and `jitter` (0 to 1) is its place among
+    them. With a scale of 10, 2 packed messages and a jitter of 0.5, 9 x 2.5 go before it.
+
+    But only messages that were sent less often can go first. The queue is assumed to be spread
+    evenly over the counts: if 12 messages are each sent 12 times, a new one has only 9 x 0.5 ahead.
+    """
+    process = pool.members[member]
     message = pool.broadcasts[index]
-    if message.times_sent + 1 < transmissions:
+    transmissions_max = pool.limits_by_list_length[process.list_length].transmissions_max
+
+    message_count = process.queue_length + packed_count
+    sent_less_often = message_count * (message.times_sent + jitter) / transmissions_max
+    simulated_ahead = min(packed_count + jitter, sent_less_often)
+    return float(_size_bytes(message.kind) * (pool.scale - 1) * simulated_ahead)
+
+
+@compiled
+def _requeue_or_delete(pool: PoolArrays, member: int, index: int) -> None:
+    message = pool.broadcasts[index]
+    limits = pool.limits_by_list_length[pool.members[member].list_length]
+    if message.times_sent + 1 < limits.transmissions_max:
         _link(pool, member, index, message.times_sent + 1)
     else:
         pool.pairs[member, message.subject].broadcast_index = NO_ENTRY
@@ -141,86 +161,88 @@ def _requeue_or_delete(pool: PoolArrays, member: int, index: int, transmissions:
 
 @compiled
 def _allocate_entry(pool: PoolArrays, member: int) -> int:
-    """Take one of the member's free entries of `pool.broadcasts`, and return its index."""
     process = pool.members[member]
     if process.first_free_broadcast == NONE:
+        # Claim a new block. Its entries are freed last to first, so that the first is taken next.
         usage = pool.usage[0]
-        usage.broadcasts += BLOCK_SIZE
+        usage.first_unused_broadcast += BLOCK_SIZE
         for from_end in range(1, BLOCK_SIZE + 1):
-            _free_entry(pool, member, usage.broadcasts - from_end)
+            _free_entry(pool, member, usage.first_unused_broadcast - from_end)
 
     index = process.first_free_broadcast
-    process.first_free_broadcast = pool.broadcasts[index].next
+    process.first_free_broadcast = pool.broadcasts[index].older
     return int(index)
 
 
 @compiled
 def _free_entry(pool: PoolArrays, member: int, index: int) -> None:
     process = pool.members[member]
-    pool.broadcasts[index].next = process.first_free_broadcast
+    pool.broadcasts[index].older = process.first_free_broadcast  # The free list reuses this link.
     process.first_free_broadcast = index
 
 
 @compiled
 def _link(pool: PoolArrays, member: int, index: int, times_sent: int) -> None:
-    """Insert a message by its age into the list of those that were sent `times_sent` times."""
+    """Insert a message by its age into the bucket of those that were sent `times_sent` times."""
     process = pool.members[member]
     message = pool.broadcasts[index]
     is_long = message.kind == ALIVE
-    queue = pool.queue_lists[member, times_sent, LONG if is_long else SHORT]
+    bucket = pool.buckets[member, times_sent, LONG if is_long else SHORT]
 
-    # Find the two neighbours. The messages of one packet end up side by side, so the search starts
-    # at the last insertion, and goes first towards newer messages and then towards older ones.
-    newer = queue.last_inserted
-    while newer != NONE and pool.broadcasts[newer].number < message.number:
-        newer = pool.broadcasts[newer].previous
-    older = queue.first if newer == NONE else pool.broadcasts[newer].next
-    while older != NONE and pool.broadcasts[older].number > message.number:
-        newer = older
-        older = pool.broadcasts[older].next
-
-    queue.last_inserted = index
     message.times_sent = times_sent
-    message.previous = newer
-    message.next = older
-    if newer == NONE:
-        queue.first = index
+    message.newer, message.older = _find_neighbours(pool, bucket, message.number)
+    bucket.last_inserted = index
+    if message.newer == NONE:
+        bucket.newest = index
     else:
-        pool.broadcasts[newer].next = index
-    if older == NONE:
-        queue.last = index
-    else:
-        pool.broadcasts[older].previous = index
+        pool.broadcasts[message.newer].older = index
+    if message.older != NONE:
+        pool.broadcasts[message.older].newer = index
 
     if is_long:
-        process.long_lists |= 1 << times_sent
+        process.long_buckets |= 1 << times_sent
     else:
-        process.short_lists |= 1 << times_sent
+        process.short_buckets |= 1 << times_sent
     process.queue_length += 1
 
 
 @compiled
+def _find_neighbours(pool: PoolArrays, bucket: Record, number: int) -> tuple[int, int]:
+    """Return the next newer and the next older message, or NONE. A higher number is newer.
+
+    The messages of one packet end up side by side, so the search starts at the last insertion.
+    """
+    newer = bucket.last_inserted
+    while newer != NONE and pool.broadcasts[newer].number < number:
+        newer = pool.broadcasts[newer].newer
+
+    older = bucket.newest if newer == NONE else pool.broadcasts[newer].older
+    while older != NONE and pool.broadcasts[older].number > number:
+        newer = older
+        older = pool.broadcasts[older].older
+    return newer, older
+
+
+@compiled
 def _unlink(pool: PoolArrays, member: int, index: int) -> None:
-    """Take a message out of its list. Its entry stays allocated."""
+    """Take a message out of its bucket. Its entry stays allocated."""
     process = pool.members[member]
     message = pool.broadcasts[index]
     is_long = message.kind == ALIVE
-    queue = pool.queue_lists[member, message.times_sent, LONG if is_long else SHORT]
+    bucket = pool.buckets[member, message.times_sent, LONG if is_long else SHORT]
 
-    if message.previous == NONE:
-        queue.first = message.next
+    if message.newer == NONE:
+        bucket.newest = message.older
     else:
-        pool.broadcasts[message.previous].next = message.next
-    if message.next == NONE:
-        queue.last = message.previous
-    else:
-        pool.broadcasts[message.next].previous = message.previous
-    if queue.last_inserted == index:
-        queue.last_inserted = message.previous if message.next == NONE else message.next
+        pool.broadcasts[message.newer].older = message.older
+    if message.older != NONE:
+        pool.broadcasts[message.older].newer = message.newer
+    if bucket.last_inserted == index:
+        bucket.last_inserted = message.newer if message.older == NONE else message.older
 
-    if queue.first == NONE:
+    if bucket.newest == NONE:
         if is_long:
-            process.long_lists &= ~(1 << message.times_sent)
+            process.long_buckets &= ~(1 << message.times_sent)
         else:
-            process.short_lists &= ~(1 << message.times_sent)
+            process.short_buckets &= ~(1 << message.times_sent)
     process.queue_length -= 1

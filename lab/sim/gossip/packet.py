@@ -4,7 +4,7 @@ A packet is a few *rows*. The first is its *head*: the ping, ack or nack of a pr
 row is a message of gossip that travels with it. For example, member 3 pings another member and
 passes on that member 5 suspects member 8:
 
-    row 0: kind=PING, sender=3, prober=3, relay_number=NONE, serial=41
+    row 0: kind=PING, sender=3, prober=3, relay_position=NONE, serial=41
     row 1: kind=SUSPECT, subject=8, incarnation=2, accuser=5
 
 A packet is built in a *slot* of `PoolArrays.packets`. There are two slots, because a member builds
@@ -14,19 +14,19 @@ its answer to a ping before it reads the gossip that came with the ping.
 import numpy as np
 
 from lab.sim.compiled import compiled
-from lab.sim.gossip.state import PoolArrays
+from lab.sim.constants import COMPOUND_MESSAGES_MAX
+from lab.sim.gossip.state import LEFT, NONE, PoolArrays
 
-PING, ACK, NACK, INDIRECT_PING = range(5, 9)
+PING, ACK, NACK, INDIRECT_PING = range(LEFT + 1, LEFT + 5)
 HEAD_KINDS = (PING, ACK, NACK, INDIRECT_PING)
-"""The kinds 0 to 4 are those of gossip (state.py), so a row's kind tells whether it is a head. The
-head of a packet with nothing but gossip has the kind NONE."""
+"""These follow LEFT, the last kind of gossip, so a row's kind tells whether it is a head. The head
+of a packet with nothing but gossip has the kind NONE."""
 
 SLOT_COUNT = 2
 FIRST_SLOT = 0
 """A packet starts in this slot, unless it is built while another packet is being read."""
 HEAD = 0
-ROWS_MAX = 260
-"""A slot has room for the head and for the 255 messages that memberlist allows in a packet."""
+ROWS_MAX = 1 + COMPOUND_MESSAGES_MAX
 
 ROW_DTYPE = np.dtype(
     [
@@ -36,8 +36,9 @@ ROW_DTYPE = np.dtype(
         ("sender", np.int16),
         ("prober", np.int16),  # This member started the probe.
         ("serial", np.int32),  # The prober numbers its probes, to recognize late answers.
-        ("relay_number", np.int16),  # This says which relay pings for the prober, or is NONE.
-        ("target", np.int16),  # An INDIRECT_PING asks a relay to ping this member.
+        # A prober that gets no ack asks a few other members, its *relays*, to ping for it.
+        ("relay_position", np.int16),  # This is 0 for the first relay, or NONE for a direct ping.
+        ("target", np.int16),  # Only an INDIRECT_PING sets this member, which the relay is to ping.
         # A message of gossip uses these fields.
         ("subject", np.int16),
         ("accuser", np.int16),
@@ -48,23 +49,27 @@ ROW_DTYPE = np.dtype(
 
 
 @compiled
-def other_slot(slot: int) -> int:
-    """Return the slot for an answer to the packet in `slot`."""
-    return 1 - slot
-
-
-@compiled
 def open_packet(
-    pool: PoolArrays, slot: int, kind: int, sender: int, prober: int, relay_number: int, serial: int
+    pool: PoolArrays, slot: int, kind: int, sender: int, prober: int, serial: int
 ) -> None:
-    """Start a new packet in the slot, with a head and no messages."""
+    """Start a packet with a head and no messages. For a relay, the caller completes the head."""
     head = pool.packets[slot, HEAD]
     head.kind = kind
     head.sender = sender
     head.prober = prober
-    head.relay_number = relay_number
     head.serial = serial
+    head.relay_position = NONE
     pool.packet_rows[slot] = 1
+
+
+@compiled
+def open_onward_packet(pool: PoolArrays, slot: int, kind: int, sender: int) -> int:
+    """Start the next packet of the probe whose packet is in `slot`, and return the other slot."""
+    incoming = pool.packets[slot, HEAD]
+    other_slot = 1 - slot
+    open_packet(pool, other_slot, kind, sender, incoming.prober, incoming.serial)
+    pool.packets[other_slot, HEAD].relay_position = incoming.relay_position
+    return other_slot
 
 
 @compiled

@@ -23,10 +23,12 @@ from numpy.typing import NDArray
 
 from lab.sim.constants import Rules
 from lab.sim.gossip import script
-from lab.sim.gossip.allocation import allocate_arrays, create_handle
+from lab.sim.gossip.allocation import allocate_arrays
+from lab.sim.gossip.handle import create_handle
 from lab.sim.gossip.loop import run_event_loop
+from lab.sim.gossip.state import PoolArrays
 
-MEMBERS_MAX = 8_000
+SIMULATED_MEMBERS_MAX = 8_000
 """A pair of members takes about 90 bytes at most, so a pool of this size takes up to 6 GB."""
 
 
@@ -63,7 +65,7 @@ class GossipPool:
     `arrays` has the pool's state for Python code, and `handle` has the same for compiled code.
 
     Raises:
-        ValueError: `size.members_max` is above MEMBERS_MAX, or below `size.members`.
+        ValueError: `size.members_max` is above SIMULATED_MEMBERS_MAX, or below `size.members`.
     """
 
     def __init__(
@@ -75,41 +77,40 @@ class GossipPool:
         observers: Sequence[int] = (),
     ) -> None:
         """Set up the pool. The `actions` can be in any order."""
-        if not 1 <= size.members <= size.members_max <= MEMBERS_MAX:
+        if not 1 <= size.members <= size.members_max <= SIMULATED_MEMBERS_MAX:
+            limit = SIMULATED_MEMBERS_MAX
             raise ValueError(
-                f"{size.members} members of {size.members_max} names; a pool holds {MEMBERS_MAX}"
+                f"{size.members} members of {size.members_max} names; a pool holds {limit}"
             )
 
         self.arrays = allocate_arrays(size.members_max, size.log_rows, size.scale, rules, rng)
-        self.arrays.members["observer"][list(observers)] = True
+        self.arrays.members["is_observer"][list(observers)] = True
         self._packets_before_run = np.zeros(size.members_max, np.int64)
-        self._replace_script(script_rows(actions))
+        self.handle = self._replace_script(script_rows(actions))
         script.start_steady_pool(self.handle, size.members)
 
     def run_until(self, until_s: float) -> None:
-        """Simulate from the pool's current time up to `until_s`."""
         self._packets_before_run = self.arrays.members["packets"].copy()
         run_event_loop(self.handle, round(until_s * 1000))
 
     def add_actions(self, actions: Actions) -> None:
         """Add actions at or after the current time. Those that were added before stay planned."""
-        applied = self.arrays.usage["script"][0]
-        planned = self.arrays.script[applied:]
-        self._replace_script(np.concatenate([planned, script_rows(actions)]))
+        applied_count = self.arrays.usage["applied_action_count"].item()
+        planned = self.arrays.script[applied_count:]
+        self.handle = self._replace_script(np.concatenate([planned, script_rows(actions)]))
 
-    def mark_anomalous(self, members: Sequence[int]) -> None:
-        """Do not count it as a false positive if one of these members is marked as failed."""
-        self.arrays.members["anomalous"][list(members)] = True
+    def exclude_from_false_positives(self, members: Sequence[int]) -> None:
+        """Note that the experiment disturbs these members, so marking them as failed is right."""
+        self.arrays.members["is_disturbed"][list(members)] = True
 
     @property
     def observer_log(self) -> NDArray[np.int64]:
         """Return what the observers have seen, as rows of (ms, observer, subject, new state)."""
-        return self.arrays.log[: self.arrays.usage["log"][0]]
+        return self.arrays.log[: self.arrays.usage["log_row_count"].item()]
 
     @property
     def running_mask(self) -> NDArray[np.bool_]:
-        """Return for each simulated member whether its process runs."""
-        return np.asarray(self.arrays.members["running"] == 1)
+        return np.asarray(self.arrays.members["is_running"] == 1)
 
     def sum_counter(self, field: str, mask: NDArray[np.bool_] | None = None) -> int:
         """Return the sum of a field of `MEMBER_DTYPE` over all members, or over those in a mask."""
@@ -118,17 +119,17 @@ class GossipPool:
             counts = counts[mask]
         return int(counts.sum())
 
-    def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
-        """Return how many packets each of these members sent during the last `run_until`."""
+    def packets_sent_in_last_run(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
         sent = self.arrays.members["packets"] - self._packets_before_run
         return np.asarray(sent[members], np.float64)
 
-    def _replace_script(self, rows: NDArray[np.int64]) -> None:
+    def _replace_script(self, rows: NDArray[np.int64]) -> PoolArrays:
+        """Return a new handle, because the old one points to the old script."""
         # The sort is stable, so actions of the same millisecond keep their order.
         by_time = np.argsort(rows[:, script.AT_MS], kind="stable")
         self.arrays = self.arrays._replace(script=rows[by_time])
-        self.arrays.usage["script"] = 0
-        self.handle = create_handle(self.arrays)  # The old handle points to the old script.
+        self.arrays.usage["applied_action_count"] = 0
+        return create_handle(self.arrays)
 
 
 def script_rows(actions: Actions) -> NDArray[np.int64]:

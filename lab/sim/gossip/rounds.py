@@ -25,7 +25,7 @@ tick waits in the channel of Go's ticker."""
 def handle_gossip_tick(pool: PoolArrays, member: int) -> None:
     """Send a round of gossip, or note the missed tick if the member is blocked."""
     process = pool.members[member]
-    if process.blocked:
+    if process.is_blocked:
         process.missed_gossip_ticks = min(MISSED_TICKS_MAX, process.missed_gossip_ticks + 1)
     else:
         _send_round(pool, member)
@@ -44,12 +44,12 @@ def resume_blocked_gossip(pool: PoolArrays, member: int) -> None:
 def _send_round(pool: PoolArrays, member: int) -> None:
     target_count = _choose_targets(pool, member)
     for number in range(target_count):
-        if pool.members[member].queue_length == 0:
+        if pool.members[member].queue_length == 0:  # The earlier packets may have drained it.
             return
 
         target = pool.gossip_targets[number]
         # The packet belongs to no probe, so its head names only the sender.
-        open_packet(pool, FIRST_SLOT, NONE, member, prober=NONE, relay_number=NONE, serial=NONE)
+        open_packet(pool, FIRST_SLOT, kind=NONE, sender=member, prober=NONE, serial=NONE)
         is_read_at_once = send_with_gossip(pool, FIRST_SLOT, target, head_bytes=0)
         if is_read_at_once:
             handle_gossip(pool, FIRST_SLOT, target)
@@ -61,6 +61,7 @@ def _choose_targets(pool: PoolArrays, member: int) -> int:
     wanted = pool.timing.gossip_nodes
     draws_left = DRAWS_PER_MEMBER * pool.members[member].list_length
 
+    # The targets before the index `chosen` are accepted, and the others are candidates.
     chosen = 0
     while chosen < wanted and draws_left > 0:
         # All missing targets are drawn before any is checked, so that the reads from memory

@@ -21,12 +21,20 @@ from lab.sim.gossip import suspicions, views
 from lab.sim.gossip.broadcasts import enqueue
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD, NONE, SUSPECT, PoolArrays
 
+HEALTH_SCORE_MAX = TIMEOUT_SCALE_MAX - 1
+"""A member's *health score* is 0 if it is healthy. Each point lengthens its probes."""
+HEALTH_REWARD = -1
+HEALTH_PENALTY = 1
+
 
 @compiled
 def handle_message(
     pool: PoolArrays, member: int, kind: int, subject: int, incarnation: int, accuser: int
 ) -> None:
-    """Let the member handle a message whose `kind` is ALIVE, SUSPECT, DEAD or LEFT."""
+    """Let the member handle a message whose `kind` is ALIVE, SUSPECT, DEAD or LEFT.
+
+    Only a SUSPECT message has an `accuser`. The other kinds ignore it.
+    """
     if not views.is_news(pool.views[member, subject], kind, incarnation):
         return
 
@@ -47,8 +55,9 @@ def merge_remote_view(pool: PoolArrays, member: int, subject: int, remote_view: 
 
     A subject that is dead in that list is only suspected, as if the member had accused it itself.
     """
-    kind = ALIVE if (remote_view & views.STATE_BITS) == ALIVE else SUSPECT
-    handle_message(pool, member, kind, subject, remote_view >> views.INCARNATION_SHIFT, member)
+    state, incarnation = views.unpack_view(remote_view)
+    kind = ALIVE if state == ALIVE else SUSPECT
+    handle_message(pool, member, kind, subject, incarnation, accuser=member)
 
 
 @compiled
@@ -58,7 +67,7 @@ def expire_suspicion(pool: PoolArrays, index: int) -> None:
     subject = pool.suspicions[index].subject
     suspicions.drop_suspicion(pool, member, subject)
 
-    if pool.members[member].running:
+    if pool.members[member].is_running:
         _declare_dead(pool, member, subject, views.incarnation_of(pool, member, subject), DEAD)
 
 
@@ -67,28 +76,26 @@ def announce_alive(pool: PoolArrays, member: int, incarnation: int) -> None:
     """Give the member a new incarnation, and broadcast that it is alive."""
     pool.members[member].incarnation = incarnation
     views.set_view(pool, member, member, views.state_of(pool, member, member), incarnation)
-    enqueue(pool, member, member, ALIVE, incarnation, member)
+    enqueue(pool, member, subject=member, kind=ALIVE, incarnation=incarnation, accuser=NONE)
 
 
 @compiled
 def change_health_score(pool: PoolArrays, member: int, change: int) -> None:
-    """Add to the member's health score, which goes from 0 (healthy) to 7 and slows its probes.
-
-    The score belongs to Lifeguard's LHA-Probe, and stays 0 if that is off.
+    """Add to the member's health score, unless the pool's rules switch that feature off.
 
     Source: memberlist awareness.go:32 ApplyDelta.
     """
     if pool.lifeguard.probe:
         process = pool.members[member]
-        process.health_score = min(TIMEOUT_SCALE_MAX - 1, max(0, process.health_score + change))
+        process.health_score = min(HEALTH_SCORE_MAX, max(0, process.health_score + change))
 
 
 @compiled
 def _refute(pool: PoolArrays, member: int, accused_incarnation: int) -> None:
     """Contradict a message about the member itself, unless the member is leaving."""
     process = pool.members[member]
-    if not process.leaving:
-        change_health_score(pool, member, 1)
+    if not process.is_leaving:
+        change_health_score(pool, member, HEALTH_PENALTY)
         announce_alive(pool, member, max(process.incarnation, accused_incarnation) + 1)
 
 
@@ -99,7 +106,7 @@ def _handle_alive(pool: PoolArrays, member: int, subject: int, incarnation: int)
         views.add_to_member_list(pool, member, subject)
 
     suspicions.drop_suspicion(pool, member, subject)
-    enqueue(pool, member, subject, ALIVE, incarnation, subject)
+    enqueue(pool, member, subject, ALIVE, incarnation, accuser=NONE)
     pool.members[member].updates += 1
     views.set_view(pool, member, subject, ALIVE, incarnation)
 
@@ -130,6 +137,6 @@ def _handle_suspect(
 @compiled
 def _declare_dead(pool: PoolArrays, member: int, subject: int, incarnation: int, kind: int) -> None:
     """Mark the subject as dead, and pass that on. Only serf tells the kinds DEAD and LEFT apart."""
-    enqueue(pool, member, subject, kind, incarnation, NONE)
+    enqueue(pool, member, subject, kind, incarnation, accuser=NONE)
     views.set_view(pool, member, subject, DEAD, incarnation)
     views.notify_serf(pool, member, subject, kind)

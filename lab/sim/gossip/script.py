@@ -1,4 +1,4 @@
-"""Applies the *script*, which is everything that the outside world does to a pool's members.
+"""Starts a pool's members, and applies the *script*: all that the outside world does to them.
 
 The script is an array with one action per row, sorted by time. For example, the row
 (5000, BLOCK, 3, 8000) takes the CPU from member 3 between second 5 and second 8. The actions are:
@@ -21,11 +21,14 @@ from lab.sim.gossip.rng import random_below
 from lab.sim.gossip.rounds import resume_blocked_gossip
 from lab.sim.gossip.rules import announce_alive
 from lab.sim.gossip.state import ALIVE, DEAD, LEFT, NONE, PoolArrays
-from lab.sim.gossip.views import add_to_member_list, reset_member_list, set_view
+from lab.sim.gossip.views import add_to_member_list, prune_and_shuffle_list, set_view
 from lab.sim.gossip.wheel import PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, set_member_timer
 
 START, KILL, LEAVE, BLOCK, SET_KEY, ACCEPT_KEYS, ANNOUNCE = range(7)
-AT_MS, ACTION, MEMBER, ARGUMENT = COLUMNS = range(4)
+
+COLUMNS = range(4)
+AT_MS, ACTION, MEMBER, ARGUMENT = COLUMNS
+
 FIRST_INCARNATION = 1
 """A member's *incarnation* is its version number, which it raises with each announcement."""
 
@@ -38,37 +41,40 @@ def start_steady_pool(pool: PoolArrays, count: int) -> None:
     """
     for member in range(count):
         process = pool.members[member]
-        process.running = True
+        process.is_running = True
         process.incarnation = FIRST_INCARNATION
-        process.serf_alive = count
+        process.serf_alive_count = count
         process.list_length = count
 
         for subject in range(count):
             set_view(pool, member, subject, ALIVE, FIRST_INCARNATION)
             pool.pairs[member, subject].serf_state = ALIVE
             pool.member_lists[member, subject] = subject
-        reset_member_list(pool, member)  # This shuffles the list.
+        prune_and_shuffle_list(pool, member)
 
-        # Put the member at a random point of its way through the list. If only one member in
-        # `scale` is simulated, that way takes `scale` laps over the simulated ones.
+        # A member probes its list in order. If only one member in `scale` is simulated
+        # (thinned.py), it makes `scale` passes over the list between two shuffles.
         process.list_position = random_below(pool, count)
         if pool.scale > 1:
-            process.laps = random_below(pool, pool.scale)
+            process.passes = random_below(pool, pool.scale)
 
-        interval_ms = pool.by_list_length[count].push_pull_ms
+        interval_ms = pool.limits_by_list_length[count].push_pull_ms
         _start_timers(pool, member, random_below(pool, interval_ms))
 
 
 @compiled
 def apply_due_actions(pool: PoolArrays) -> None:
-    """Apply the actions whose time has come. `usage.script` counts those applied so far."""
+    """Apply the actions whose time has come, in their order."""
     usage = pool.usage[0]
-    now_ms = pool.clock[0].now_ms
-    while usage.script < len(pool.script) and pool.script[usage.script, AT_MS] <= now_ms:
-        action = pool.script[usage.script, ACTION]
-        member = pool.script[usage.script, MEMBER]
-        argument = pool.script[usage.script, ARGUMENT]
-        usage.script += 1
+    while usage.applied_action_count < len(pool.script):
+        row = usage.applied_action_count
+        if pool.script[row, AT_MS] > pool.clock[0].now_ms:
+            return
+        usage.applied_action_count += 1
+
+        action = pool.script[row, ACTION]
+        member = pool.script[row, MEMBER]
+        argument = pool.script[row, ARGUMENT]
 
         # A member can get its keys before it starts. All later actions need a running process.
         process = pool.members[member]
@@ -78,7 +84,7 @@ def apply_due_actions(pool: PoolArrays) -> None:
             process.key = argument
         elif action == ACCEPT_KEYS:
             process.accepted_keys = argument
-        elif process.running:
+        elif process.is_running:
             _apply_to_running_member(pool, action, member, argument)
 
 
@@ -86,7 +92,7 @@ def apply_due_actions(pool: PoolArrays) -> None:
 def unblock_member(pool: PoolArrays, member: int) -> None:
     """End a BLOCK. The member's loops continue first, and only then does it read its socket."""
     process = pool.members[member]
-    process.blocked = False
+    process.is_blocked = False
     process.woke_ms = pool.clock[0].now_ms
 
     resume_blocked_probe(pool, member)
@@ -103,17 +109,16 @@ def unblock_member(pool: PoolArrays, member: int) -> None:
 def _apply_to_running_member(pool: PoolArrays, action: int, member: int, argument: int) -> None:
     process = pool.members[member]
     if action == KILL:
-        process.running = False
-        process.blocked = False
+        # The process never starts again, so it is enough that nobody reads its socket.
+        process.is_running = False
+        process.is_blocked = False
         process.has_unread = False
         process.socket_rows = 0
         process.ended_ms = pool.clock[0].now_ms
-    elif action == LEAVE and not process.leaving:
-        process.leaving = True
-        enqueue(pool, member, member, LEFT, process.incarnation, member)
-        set_view(pool, member, member, DEAD, process.incarnation)
+    elif action == LEAVE and not process.is_leaving:
+        _leave(pool, member)
     elif action == BLOCK:
-        process.blocked = True
+        process.is_blocked = True
         process.blocked_until_ms = max(process.blocked_until_ms, argument)
         set_member_timer(pool, UNBLOCK_TIMER, member, process.blocked_until_ms)
     elif action == ANNOUNCE:
@@ -121,25 +126,34 @@ def _apply_to_running_member(pool: PoolArrays, action: int, member: int, argumen
 
 
 @compiled
+def _leave(pool: PoolArrays, member: int) -> None:
+    """Broadcast LEFT. Views have no such state, and hold a member that has left as DEAD."""
+    process = pool.members[member]
+    process.is_leaving = True
+    enqueue(pool, member, subject=member, kind=LEFT, incarnation=process.incarnation, accuser=NONE)
+    set_view(pool, member, subject=member, state=DEAD, incarnation=process.incarnation)
+
+
+@compiled
 def _start_member(pool: PoolArrays, member: int, joins_through: int) -> None:
     """Start a process that knows only itself, and let it join. A member starts only once."""
     process = pool.members[member]
-    if process.running or process.ended_ms != NONE:
+    if process.is_running or process.ended_ms != NONE:
         return
 
-    process.running = True
-    process.incarnation = FIRST_INCARNATION
+    process.is_running = True
     process.joins_through = joins_through
 
-    add_to_member_list(pool, member, member)
-    set_view(pool, member, member, ALIVE, FIRST_INCARNATION)
+    # The member lists itself as alive, both in memberlist and in serf, the layer above it.
+    add_to_member_list(pool, member, subject=member)
+    set_view(pool, member, subject=member, state=ALIVE, incarnation=FIRST_INCARNATION)
     pool.pairs[member, member].serf_state = ALIVE
-    process.serf_alive = 1
-    enqueue(pool, member, member, ALIVE, FIRST_INCARNATION, member)
+    process.serf_alive_count = 1
+    announce_alive(pool, member, FIRST_INCARNATION)
 
-    # The first push/pull follows a random delay and one whole interval (memberlist state.go
-    # pushPullTrigger).
-    interval_ms = pool.by_list_length[process.list_length].push_pull_ms
+    # The first regular exchange of whole lists (*push/pull*) follows a random delay and one whole
+    # interval (memberlist state.go pushPullTrigger).
+    interval_ms = pool.limits_by_list_length[process.list_length].push_pull_ms
     _start_timers(pool, member, random_below(pool, interval_ms) + interval_ms)
     join_pool(pool, member)
 

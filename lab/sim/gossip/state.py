@@ -24,8 +24,13 @@ PLAINTEXT = 0
 """Gossip keys are numbers, and this one stands for no encryption."""
 
 ABSENT, ALIVE, SUSPECT, DEAD, LEFT = range(5)
-"""A view has one of these states, and a message of gossip has the state that it claims as its
-*kind*. ABSENT means never known, or forgotten."""
+"""A view is ABSENT (never known, or forgotten), ALIVE, SUSPECT or DEAD. A message of gossip claims
+one of the last four states, its *kind*. Serf, the layer above memberlist, knows no SUSPECT."""
+IDLE, PING_DUE, PING_SENT, RELAYS_DUE, RELAYS_ASKED = range(5)
+"""A probe goes through these phases in order (probe.py)."""
+
+Record = Any
+"""A record is one element of an array below. Assigning to its fields changes the array."""
 
 
 def _record_dtype(field_type: type[np.integer[Any]], *fields: str) -> np.dtype[np.void]:
@@ -35,50 +40,51 @@ def _record_dtype(field_type: type[np.integer[Any]], *fields: str) -> np.dtype[n
 MEMBER_DTYPE = _record_dtype(
     np.int64,
     # The arrival of a packet needs only these fields, which fit into one cache line.
-    "running",
-    "blocked",  # The process gets no CPU.
+    "is_running",
+    "is_blocked",  # The process gets no CPU.
     "has_unread",  # Packets wait in the socket, so a new one must queue behind them.
     "accepted_keys",  # Bit k is set if the member accepts gossip key k.
     "key",  # The member sends with this gossip key.
     "list_length",  # The member knows this many members, itself included.
     "queue_length",  # This many messages wait in its broadcast queue.
-    "socket_rows",  # This many rows of packets wait in its socket.
-    # The broadcast queue (broadcasts.py)
-    "long_lists",  # Bit k is set if the queue has a long message that was sent k times.
-    "short_lists",
+    "socket_rows",  # This many pings, acks, nacks and messages wait in its socket.
+    # The broadcast queue has a *bucket* for each size of message and number of transmissions.
+    "long_buckets",  # Bit k is set if an alive message that was sent k times is queued.
+    "short_buckets",  # This is the same for the other kinds of messages.
     "last_message_number",
-    "first_free_broadcast",
-    # The socket's ring buffer (network.py)
-    "socket_start",
+    "first_free_broadcast",  # This is an index into `broadcasts`, or NONE.
+    # The socket is a ring buffer.
+    "socket_start",  # This is the index of the oldest row.
     "socket_bytes",
-    "is_socket_pending",
-    # The results of a simulation
-    "packets",  # The member sent this many packets, bytes and pings.
-    "bytes",
-    "pings",
-    "exchanges",  # It began this many push/pulls (exchanges of whole lists).
-    "updates",  # It heard this many new incarnations.
-    "false_positives",  # It marked a healthy running member as failed this often.
-    "resurrections",  # It took an ended process for alive again this often.
+    "is_socket_pending",  # The member is listed in `pending_sockets`.
+    # Counters since the start
+    "packets",  # Packets sent
+    "bytes",  # Bytes sent
+    "pings",  # Direct pings sent
+    "exchanges",  # Push/pulls (exchanges of whole lists) begun
+    "updates",  # New incarnations heard
+    "false_positives",  # Healthy members marked as failed
+    "resurrections",  # Ended processes taken for alive again
     # The member's part in the pool
     "incarnation",
     "health_score",  # 0 is healthy. A higher score makes the member's probes longer.
-    "joins_through",  # A newcomer first contacts this member.
-    "leaving",
-    "anomalous",  # An experiment disturbs the member, so its failure is no false positive.
-    "observer",  # The member writes each change that serf sees into the pool's log.
-    "serf_alive",  # Serf lists this many members as alive, and as failed.
-    "serf_failed",
-    "laps",  # The member probed its whole list this often since the last shuffle.
+    "joins_through",  # A newcomer first contacts this member. Others have NONE.
+    "is_leaving",
+    "is_disturbed",  # An experiment disturbs the member, so its failure is no false positive.
+    "is_observer",  # The member writes each change that serf sees into the pool's log.
+    "serf_alive_count",
+    "serf_failed_count",
     "blocked_until_ms",
     "woke_ms",  # It last got the CPU back at this time.
     "serving_until_ms",  # The push/pulls of other members keep it busy until then.
+    # When the process ended, and when others first noticed. Each is NONE until it happens.
     "ended_ms",
-    "first_suspected_ms",  # After its end, another member first suspected it then.
+    "first_suspected_ms",
     "first_failed_ms",
-    # The current probe (probe.py)
-    "phase",
-    "list_position",
+    # A member probes the entries of its list in turn.
+    "list_position",  # This entry is next.
+    "passes",  # It has gone through the list this often since the last shuffle.
+    "probe_phase",
     "target",
     "target_incarnation",
     "target_state",
@@ -91,12 +97,12 @@ MEMBER_DTYPE = _record_dtype(
     "has_missed_probe_tick",
     "missed_gossip_ticks",
     "has_missed_push_pull",
-    "awaited_partner",  # The push/pull waits until this member gets the CPU back.
+    "awaited_partner",  # The push/pull waits until this member gets the CPU back, or has NONE.
 )
 
 PAIR_DTYPE = _record_dtype(
     np.int32,
-    "changed_ms",  # The state in the view last changed at this time.
+    "changed_ms",  # The state in the member's view of the subject last changed at this time.
     "broadcast_index",  # This is the member's queued message about the subject, or NO_ENTRY.
     "suspicion_index",  # This is its running suspicion of the subject, or NO_ENTRY.
     "serf_state",
@@ -106,33 +112,45 @@ BROADCAST_DTYPE = _record_dtype(
     np.int32,
     "number",  # A newer message of the same member has a higher number.
     "incarnation",
-    "next",  # These are its neighbours in a linked list of the member's queue.
-    "previous",
+    "older",  # This is the index of the next older message in its bucket, or NONE.
+    "newer",
     "subject",
     "accuser",
     "kind",
     "times_sent",
 )
-QUEUE_LIST_DTYPE = _record_dtype(np.int32, "first", "last", "last_inserted")
 
 SUSPICION_DTYPE = _record_dtype(
     np.int32,
     "owner",  # This member suspects the subject.
     "subject",
+    "began_ms",
     "list_length",  # The owner knew this many members when the suspicion began.
     "confirmations",
     "next_free",  # Entries that are not in use form a linked list.
 )
 
+BUCKET_DTYPE = _record_dtype(np.int32, "newest", "last_inserted")
+"""A bucket is a linked list of messages. Both fields are indices into `broadcasts`, or NONE."""
 TIMER_DTYPE = _record_dtype(np.int32, "due_ms", "next", "previous")
+"""The timers that are due in the same millisecond form a linked list."""
 RELAY_DTYPE = _record_dtype(np.int64, "relay", "serial", "is_answered")
-LIMITS_DTYPE = _record_dtype(np.int64, "transmissions", "push_pull_ms", "confirmations_wanted")
-CLOCK_DTYPE = _record_dtype(np.int64, "now_ms", "is_firing_timers")
+"""The probe with this serial has asked another member, the relay, to ping its target."""
+LIMITS_DTYPE = _record_dtype(np.int64, "transmissions_max", "push_pull_ms", "confirmations_wanted")
+CLOCK_DTYPE = _record_dtype(np.int64, "now_ms", "accepts_timers_for_now")
+
 USAGE_DTYPE = _record_dtype(
-    np.int64, "pending_sockets", "script", "log", "broadcasts", "suspicions", "first_free_suspicion"
+    np.int64,
+    "pending_socket_count",
+    "applied_action_count",
+    "log_row_count",
+    "first_unused_broadcast",  # No entry from this index on was ever handed out.
+    "first_unused_suspicion",
+    "first_free_suspicion",  # The list of freed entries begins here, or is NONE.
 )
 
-LOG_AT_MS, LOG_OBSERVER, LOG_SUBJECT, LOG_STATE = LOG_COLUMNS = range(4)
+LOG_COLUMNS = range(4)
+LOG_AT_MS, LOG_OBSERVER, LOG_SUBJECT, LOG_STATE = LOG_COLUMNS
 """The log's row (9500, 0, 7, DEAD) says that member 0 marked member 7 as failed after 9.5 s."""
 
 
@@ -144,27 +162,27 @@ class PoolArrays(NamedTuple):
 
     # What the members know (views.py, suspicions.py)
     members: NDArray[Any]  # (M,) MEMBER_DTYPE
-    views: NDArray[np.int32]  # (M, M), by member and subject
+    views: NDArray[np.int32]  # (M, M), by member and subject: incarnation << 4 | state
     pairs: NDArray[Any]  # (M, M) PAIR_DTYPE, by member and subject
     member_lists: NDArray[np.int32]  # (M, M), whom each member knows, in the order of its probes
-    suspicions: NDArray[Any]  # SUSPICION_DTYPE, shared by all members
+    suspicions: NDArray[Any]  # (M x M,) SUSPICION_DTYPE, shared by all members
     accusers: NDArray[np.int32]  # For each suspicion, its first accuser and those who confirmed it
 
     # What they send (broadcasts.py, probe.py, rounds.py, network.py)
     broadcasts: NDArray[Any]  # BROADCAST_DTYPE, the queued messages of all members
-    queue_lists: NDArray[Any]  # QUEUE_LIST_DTYPE, by member, times sent, and LONG or SHORT
+    buckets: NDArray[Any]  # BUCKET_DTYPE, by member, times sent, and LONG or SHORT
     packed_broadcasts: NDArray[np.int64]  # The messages that went into the current packet
     relay_requests: NDArray[Any]  # (M, RELAYS_MAX) RELAY_DTYPE, for each member's current probe
     gossip_targets: NDArray[np.int64]  # The members that get a packet in the current round
-    packets: NDArray[Any]  # The rows of the two packets that can be under way at a time
+    packets: NDArray[Any]  # (2, rows) packet.ROW_DTYPE, the two packets that are under way
     packet_rows: NDArray[np.int64]  # (2,), the lengths of these packets
-    sockets: NDArray[Any]  # For each member, a ring buffer with the rows of its unread packets
+    sockets: NDArray[Any]  # (M, rows) packet.ROW_DTYPE, each member's unread packets
     pending_sockets: NDArray[np.int64]  # (M,), the members whose socket must be read
 
     # When things happen (wheel.py, loop.py, script.py)
     clock: NDArray[Any]  # (1,) CLOCK_DTYPE
     timers: NDArray[Any]  # TIMER_DTYPE, by the number of the timer
-    wheel: NDArray[np.int32]  # The first timer of each millisecond
+    wheel: NDArray[np.int32]  # For each millisecond of a ring, the first timer that is due
     probe_order: NDArray[np.int64]  # (M,), the members, sorted by when in an interval they probe
     probe_starts: NDArray[np.int64]  # For each millisecond, where its members begin in that order
     gossip_order: NDArray[np.int64]  # The same for the rounds of gossip
@@ -181,5 +199,7 @@ class PoolArrays(NamedTuple):
     lifeguard: Lifeguard
     push_pulls_max: int  # A member serves at most this many push/pulls at a time.
     scale: int  # Each simulated member stands for this many (thinned.py).
-    by_list_length: NDArray[Any]  # (M + 1,) LIMITS_DTYPE, which grow with the size of the pool
+    limits_by_list_length: NDArray[
+        Any
+    ]  # (M + 1,) LIMITS_DTYPE, which grow with the size of the pool
     suspicion_ms: NDArray[np.int64]  # A suspicion's length, by list length and confirmations

@@ -5,15 +5,15 @@ Lifeguard, the timer starts long, and gets shorter with each *confirmation*, whi
 accusation from another member. So a slow member cannot quickly declare others dead by itself.
 Among 100 members, a suspicion lasts 48 s at first, 23 s after one confirmation, and 8 s after two.
 
-Once a suspicion has all the confirmations it wants, `CONFIRMED_BIT` is set in the member's view of
-the suspect, and further accusations are ignored before they get here (`is_news` in views.py).
+The suspicions of all members share one array, whose freed entries form a list that ends with NONE.
+A pair of members refers to its entry by index, or has NO_ENTRY (0, as `pairs` starts as zeros).
 
 Source: memberlist suspicion.go at 1b4c746.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.gossip.state import NO_ENTRY, NONE, PoolArrays
-from lab.sim.gossip.views import CONFIRMED_BIT
+from lab.sim.gossip.views import mark_confirmed
 from lab.sim.gossip.wheel import cancel_timer, set_timer, suspicion_timer
 
 
@@ -26,9 +26,10 @@ def begin_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int) -
     suspicion = pool.suspicions[index]
     suspicion.owner = member
     suspicion.subject = subject
-    suspicion.list_length = pool.members[member].list_length
+    suspicion.began_ms = pool.clock[0].now_ms
+    suspicion.list_length = pool.members[member].list_length  # Later joins do not change the timer.
     suspicion.confirmations = 0
-    _record_accuser_and_set_timer(pool, index, accuser)
+    _apply_accusation(pool, index, accuser)
 
 
 @compiled
@@ -41,7 +42,7 @@ def confirm_suspicion(pool: PoolArrays, member: int, subject: int, accuser: int)
             return False
 
     suspicion.confirmations += 1
-    _record_accuser_and_set_timer(pool, index, accuser)
+    _apply_accusation(pool, index, accuser)
     return True
 
 
@@ -69,19 +70,20 @@ def _allocate_entry(pool: PoolArrays) -> int:
         index = usage.first_free_suspicion
         usage.first_free_suspicion = pool.suspicions[index].next_free
     else:
-        index = usage.suspicions
-        usage.suspicions += 1
+        index = usage.first_unused_suspicion
+        usage.first_unused_suspicion += 1
     return int(index)
 
 
 @compiled
-def _record_accuser_and_set_timer(pool: PoolArrays, index: int, accuser: int) -> None:
+def _apply_accusation(pool: PoolArrays, index: int, accuser: int) -> None:
+    """Record the accuser, and set the timer for the current number of confirmations."""
     suspicion = pool.suspicions[index]
     pool.accusers[index, suspicion.confirmations] = accuser
-    if suspicion.confirmations >= pool.by_list_length[suspicion.list_length].confirmations_wanted:
-        pool.views[suspicion.owner, suspicion.subject] |= CONFIRMED_BIT
 
-    # The duration always counts from the start of the suspicion, when the view last changed.
-    began_ms = pool.pairs[suspicion.owner, suspicion.subject].changed_ms
+    limits = pool.limits_by_list_length[suspicion.list_length]
+    if suspicion.confirmations >= limits.confirmations_wanted:
+        mark_confirmed(pool, suspicion.owner, suspicion.subject)  # Further accusations are ignored.
+
     duration_ms = pool.suspicion_ms[suspicion.list_length, suspicion.confirmations]
-    set_timer(pool, suspicion_timer(pool, index), began_ms + duration_ms)
+    set_timer(pool, suspicion_timer(pool, index), suspicion.began_ms + duration_ms)

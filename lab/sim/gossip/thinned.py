@@ -1,20 +1,15 @@
-"""Simulates a gossip pool that is too large to simulate in full, by keeping one member of every k.
+"""Approximates a gossip pool that is too large to simulate in full, with a sample of its members.
 
 Members are interchangeable: each is probed about once a second, whatever the size of the pool. So
-a pool of N members is treated as k pools of N / k, of which only one is simulated: for 41,000
-members, k is 82. Members probe and accuse only within their own pool, but the messages of all pools
-compete for room. Everything that depends on the size of the pool uses the full size:
+a *thinned* pool simulates only one member in `scale`. For 41,000 members, the scale is 82. This
+module translates between the members' numbers and the sample, and scales the counters up.
 
-1. Time-outs, transmissions and the push/pull's interval are those of the complete list, which has
-   1 + k (n - 1) members if the simulated list has n (allocation.py).
-2. A kept member gets its turn in a packet as often as in the complete queue (broadcasts.py).
-3. A lap over the complete list, after which the dead are forgotten, takes k laps (probe.py).
-4. Reading messages and answering push/pulls take k times as long, and k newcomers join at a time
-   (loop.py, exchange.py).
-5. Counters are multiplied by k, and by k again if they grow with the number of members.
+The compiled code makes up for the missing members. Time-outs and intervals are those of the
+complete pool (allocation.py), and so are the time until the dead are forgotten (probe.py), the
+competition for room in a packet (broadcasts.py), and the work of reading (loop.py, exchange.py).
 
-Such a *thinned* pool cannot show events that affect fewer than k members, nor which members are
-affected. News spreads to N / k members instead of N, which takes ln k fewer steps.
+A thinned pool cannot show events that affect fewer than `scale` members, nor which members are
+affected. News has fewer members to reach, which takes ln(scale) fewer steps.
 """
 
 import math
@@ -30,13 +25,14 @@ from lab.sim.gossip.pool import Actions, GossipPool, PoolSize, script_rows
 from lab.sim.gossip.state import LOG_SUBJECT
 
 EXACT_POOL_MEMBERS_MAX = 2_500
-"""A pool of up to this size is *exact*, or simulated in full. That leaves room for newcomers."""
+"""A pool of up to this size is *exact*, or simulated in full. The arrays can hold 8,000 members,
+which leaves room for those that join later."""
 THINNED_POOL_MEMBERS = 500
 """Of a larger pool, this many members are simulated. Shares are then known to 1 in 500, with a
 sampling error of at most 2.2 %."""
 
-SEED_MEMBERS = 3
-"""The first members are Consul's servers. All are kept, because newcomers join through them."""
+SERVER_COUNT = 3
+"""The first members are Consul's servers. All are simulated, as newcomers join through them."""
 PAIRWISE_COUNTERS = ("updates", "false_positives", "resurrections")
 """A member's count of these events grows with the number of members that it knows."""
 
@@ -44,16 +40,16 @@ PAIRWISE_COUNTERS = ("updates", "false_positives", "resurrections")
 class ThinnedPool(GossipPool):
     """Simulates one member of every `size.scale`, and ignores actions on the others.
 
-    Actions, `observer_log` and `packets_sent_by` use the members' numbers in the complete pool.
-    The arrays have only the kept members, at consecutive *indices*.
+    The methods use the members' numbers in the complete pool. The arrays have only the simulated
+    members, at consecutive *indices*. `observers` and the argument of a START are not translated,
+    so they must be servers, whose index is their number.
 
-    After the `SEED_MEMBERS`, the members form blocks of k = `scale`. The first of the first block
-    is kept, the second of the next, and so on, so that the choice does not coincide with any other
-    regular order. With k = 4:
+    After the servers, the members form blocks of `scale`. Of block b, the member at the offset
+    b mod `scale` is simulated, so that the sample matches no regular order. With a scale of 4:
 
-        members  0  1  2  3-6  7-10  11-14  15-18  19-22
-        kept     0  1  2  3    8     13     18     19
-        index    0  1  2  3    4     5      6      7
+        members    0  1  2  3-6  7-10  11-14  15-18  19-22
+        simulated  0  1  2  3    8     13     18     19
+        index      0  1  2  3    4     5      6      7
     """
 
     def __init__(
@@ -64,21 +60,16 @@ class ThinnedPool(GossipPool):
         actions: Actions = (),
         observers: Sequence[int] = (),
     ) -> None:
-        self.scale = size.scale
-        kept_size = replace(
+        self.scale = size.scale  # `is_simulated` needs it.
+        simulated_size = replace(
             size,
-            members=int(self.is_kept(np.arange(size.members)).sum()),
-            members_max=int(self.is_kept(np.arange(size.members_max)).sum()),
+            members=int(self.is_simulated(np.arange(size.members)).sum()),
+            members_max=int(self.is_simulated(np.arange(size.members_max)).sum()),
         )
-        super().__init__(kept_size, rules, rng, self._actions_on_kept_members(actions), observers)
-
-    def is_kept(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
-        """Return for each of these members whether it is simulated."""
-        block, offset = np.divmod(members - SEED_MEMBERS, self.scale)
-        return np.asarray((members < SEED_MEMBERS) | (offset == block % self.scale))
+        super().__init__(simulated_size, rules, rng, self._translate_actions(actions), observers)
 
     def add_actions(self, actions: Actions) -> None:
-        super().add_actions(self._actions_on_kept_members(actions))
+        super().add_actions(self._translate_actions(actions))
 
     @property
     def observer_log(self) -> NDArray[np.int64]:
@@ -93,28 +84,31 @@ class ThinnedPool(GossipPool):
             total *= self.scale
         return total
 
-    def packets_sent_by(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
-        """Return each member's packets. One that is not kept has those of its representative."""
-        # The last block may end before the member that would be kept.
+    def packets_sent_in_last_run(self, members: NDArray[np.int64]) -> NDArray[np.float64]:
+        """Return each member's packets. All members of a block get the simulated one's."""
+        # The last block may end before the member that would be simulated.
         last_index = len(self.arrays.members) - 1
-        return super().packets_sent_by(np.minimum(self._indices_of(members), last_index))
+        return super().packets_sent_in_last_run(np.minimum(self._indices_of(members), last_index))
+
+    def is_simulated(self, members: NDArray[np.int64]) -> NDArray[np.bool_]:
+        return np.asarray(self._members_at(self._indices_of(members)) == members)
 
     def _indices_of(self, members: NDArray[np.int64]) -> NDArray[np.int64]:
-        """Return the index of each member, or of the kept member that represents it."""
-        block = (members - SEED_MEMBERS) // self.scale
-        return np.where(members < SEED_MEMBERS, members, SEED_MEMBERS + block)
+        """Return for each member the index of the one that is simulated in its block."""
+        block = (members - SERVER_COUNT) // self.scale
+        return np.where(members < SERVER_COUNT, members, SERVER_COUNT + block)
 
     def _members_at(self, indices: NDArray[np.int64]) -> NDArray[np.int64]:
-        block = indices - SEED_MEMBERS
-        kept_in_block = SEED_MEMBERS + block * self.scale + block % self.scale
-        return np.where(indices < SEED_MEMBERS, indices, kept_in_block)
+        block = indices - SERVER_COUNT
+        simulated_in_block = SERVER_COUNT + block * self.scale + block % self.scale
+        return np.where(indices < SERVER_COUNT, indices, simulated_in_block)
 
-    def _actions_on_kept_members(self, actions: Actions) -> NDArray[np.int64]:
-        """Return the actions on kept members, with indices in place of their numbers."""
+    def _translate_actions(self, actions: Actions) -> NDArray[np.int64]:
+        """Return the actions on simulated members, with indices in place of their numbers."""
         rows = script_rows(actions)
-        kept_rows = rows[self.is_kept(rows[:, script.MEMBER])]
-        kept_rows[:, script.MEMBER] = self._indices_of(kept_rows[:, script.MEMBER])
-        return kept_rows
+        simulated_rows = rows[self.is_simulated(rows[:, script.MEMBER])]
+        simulated_rows[:, script.MEMBER] = self._indices_of(simulated_rows[:, script.MEMBER])
+        return simulated_rows
 
 
 def is_exact(members: int) -> bool:
@@ -123,7 +117,7 @@ def is_exact(members: int) -> bool:
 
 
 def thinning_factor(members: int) -> int:
-    """Return k, the number of members that each simulated one represents in such a pool."""
+    """Return the number of members that each simulated one represents in such a pool."""
     if is_exact(members):
         return 1
     return math.ceil(members / THINNED_POOL_MEMBERS)

@@ -19,8 +19,8 @@ INCARNATION_SHIFT = 4
 suspicion needs no more confirmations. For example, 0b101_0_010 is incarnation 5 and SUSPECT."""
 
 DRAWS_PER_MEMBER = 3
-"""A search for random members that suit a purpose gives up after this many draws per entry of the
-list (memberlist util.go kRandomNodes)."""
+"""A caller of `random_listed_member` that looks for suitable members gives up after this many draws
+per entry of the list (memberlist util.go kRandomNodes)."""
 
 
 @compiled
@@ -36,8 +36,20 @@ def incarnation_of(pool: PoolArrays, member: int, subject: int) -> int:
 
 
 @compiled
+def unpack_view(view: int) -> tuple[int, int]:
+    """Return a view's state and incarnation."""
+    return view & STATE_BITS, view >> INCARNATION_SHIFT
+
+
+@compiled
+def mark_confirmed(pool: PoolArrays, member: int, subject: int) -> None:
+    """Note that the member's suspicion of the subject needs no more confirmations."""
+    pool.views[member, subject] |= CONFIRMED_BIT
+
+
+@compiled
 def set_view(pool: PoolArrays, member: int, subject: int, state: int, incarnation: int) -> None:
-    """Replace the member's view of the subject, and record the time if the state changes."""
+    """Replace the view with an unconfirmed one, and record the time if the state changes."""
     if state_of(pool, member, subject) != state:
         pool.pairs[member, subject].changed_ms = pool.clock[0].now_ms
     pool.views[member, subject] = (incarnation << INCARNATION_SHIFT) | state
@@ -50,15 +62,15 @@ def is_news(view: int, kind: int, incarnation: int) -> bool:
     Most messages do neither, because each update reaches each member a dozen times. If the view is
     ALIVE with incarnation 2, then SUSPECT 2 and ALIVE 3 are news, but ALIVE 2 and DEAD 1 are not.
     """
-    known_state = view & STATE_BITS
-    known_incarnation = view >> INCARNATION_SHIFT
-
-    if kind == ALIVE:
+    known_state, known_incarnation = unpack_view(view)
+    if kind == ALIVE:  # Only a higher incarnation overrides what is known.
         return known_state == ABSENT or incarnation > known_incarnation
-    if incarnation < known_incarnation:
+    if incarnation < known_incarnation:  # The subject has already refuted this accusation.
         return False
-    if kind == SUSPECT and known_state == SUSPECT:
-        return not view & CONFIRMED_BIT
+    if kind == SUSPECT and known_state == SUSPECT:  # It counts while confirmations are wanted.
+        return (view & CONFIRMED_BIT) == 0
+
+    # A first suspicion, a death or a departure applies to anyone who is not yet dead or forgotten.
     return known_state in (ALIVE, SUSPECT)
 
 
@@ -85,7 +97,7 @@ def add_to_member_list(pool: PoolArrays, member: int, subject: int) -> None:
 
 
 @compiled
-def reset_member_list(pool: PoolArrays, member: int) -> None:
+def prune_and_shuffle_list(pool: PoolArrays, member: int) -> None:
     """Let the member forget those that have long been dead, and shuffle the others.
 
     Source: memberlist state.go:565 resetNodes, util.go moveDeadNodes and shuffleNodes.
@@ -100,7 +112,7 @@ def reset_member_list(pool: PoolArrays, member: int) -> None:
         unchanged_ms = pool.clock[0].now_ms - pool.pairs[member, subject].changed_ms
         is_dead = state_of(pool, member, subject) == DEAD
         if is_dead and unchanged_ms > pool.timing.gossip_to_dead_ms:
-            pool.views[member, subject] = ABSENT
+            pool.views[member, subject] = ABSENT  # This forgets the incarnation too.
         else:
             member_list[kept] = subject
             kept += 1
@@ -121,40 +133,40 @@ def notify_serf(pool: PoolArrays, member: int, subject: int, state: int) -> None
 
     process = pool.members[member]
     if pair.serf_state == ALIVE:
-        process.serf_alive -= 1
+        process.serf_alive_count -= 1
     elif pair.serf_state == DEAD:
-        process.serf_failed -= 1
+        process.serf_failed_count -= 1
 
     pair.serf_state = state
     if state == ALIVE:
-        process.serf_alive += 1
+        process.serf_alive_count += 1
     elif state == DEAD:
-        process.serf_failed += 1
+        process.serf_failed_count += 1
 
     _record_mistake_or_detection(pool, member, subject, state)
-    if process.observer:
+    if process.is_observer:
         _append_to_log(pool, member, subject, state)
 
 
 @compiled
 def _record_mistake_or_detection(pool: PoolArrays, member: int, subject: int, state: int) -> None:
-    """Count the member's mistake if the new state is wrong, or record when an end was detected."""
-    subject_process = pool.members[subject]
-    has_ended = subject_process.ended_ms != NONE
+    subject_record = pool.members[subject]
+    has_ended = subject_record.ended_ms != NONE
+    is_healthy = subject_record.is_running and not subject_record.is_disturbed
 
     if state == ALIVE and has_ended:
         pool.members[member].resurrections += 1
-    elif state == DEAD and has_ended and subject_process.first_failed_ms == NONE:
-        subject_process.first_failed_ms = pool.clock[0].now_ms
-    elif state == DEAD and subject_process.running and not subject_process.anomalous:
+    elif state == DEAD and is_healthy:
         pool.members[member].false_positives += 1
+    elif state == DEAD and has_ended and subject_record.first_failed_ms == NONE:
+        subject_record.first_failed_ms = pool.clock[0].now_ms
 
 
 @compiled
 def _append_to_log(pool: PoolArrays, observer: int, subject: int, state: int) -> None:
-    """Record a change that an observer has seen, unless the log is full."""
     usage = pool.usage[0]
-    if usage.log < len(pool.log):
-        for column, value in enumerate((pool.clock[0].now_ms, observer, subject, state)):
-            pool.log[usage.log, column] = value
-        usage.log += 1
+    if usage.log_row_count < len(pool.log):
+        row = (pool.clock[0].now_ms, observer, subject, state)  # These are the LOG_COLUMNS.
+        for column, value in enumerate(row):
+            pool.log[usage.log_row_count, column] = value
+        usage.log_row_count += 1

@@ -6,12 +6,12 @@ the timer that was set last fires first. That order affects the run, and is the 
 
 Each timer has a fixed number, which is its index in `pool.timers`. The members' own timers come
 first, kind by kind, and then one for each suspicion. With 100 members, the probe timers are 0 to
-99, the push/pull timers 100 to 199, and so on, and the timers of suspicions begin at 800.
+99, the push/pull timers 100 to 199, and so on. After 4 + 4 kinds, those of suspicions begin at 800.
 """
 
 from lab.sim.compiled import compiled
 from lab.sim.constants import RELAYS_MAX
-from lab.sim.gossip.state import NONE, PoolArrays
+from lab.sim.gossip.state import NONE, PoolArrays, Record
 
 WHEEL_MS = 1 << 19
 """The wheel covers 524 s. With 41,000 members, a push/pull is due every 360 s, and the longest
@@ -19,13 +19,13 @@ suspicion lasts 111 s."""
 _SLOT_MASK = WHEEL_MS - 1
 """The wheel's length is a power of two, so `time & _SLOT_MASK` is the time modulo that length."""
 _NOT_SET = 0
-"""A timer that is not in the wheel has this due time, because the array of timers starts as zeros.
-So no timer can be due at time 0."""
+"""A timer that is not in the wheel has this due time, since the array of timers starts as zeros."""
+_DUE_MS_MIN = 1
 
-PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, NACK_TIMER = range(5)
-"""A member has one timer of each kind, and one for the nack of each relay of its probe (probe.py).
-That of relay r has the kind NACK_TIMER + r."""
-TIMERS_PER_MEMBER = NACK_TIMER + RELAYS_MAX
+PROBE_TIMER, PUSH_PULL_TIMER, RECONNECT_TIMER, UNBLOCK_TIMER, FIRST_NACK_TIMER = range(5)
+"""A member has one timer of each of the first four kinds, and a nack timer for each of the up to
+four relays that help with its probe (probe.py)."""
+TIMERS_PER_MEMBER = FIRST_NACK_TIMER + RELAYS_MAX
 
 
 @compiled
@@ -38,6 +38,24 @@ def set_member_timer(pool: PoolArrays, kind: int, member: int, due_ms: int) -> N
 def cancel_member_timer(pool: PoolArrays, kind: int, member: int) -> None:
     """Cancel the member's timer of this kind, if it is set."""
     cancel_timer(pool, kind * len(pool.members) + member)
+
+
+@compiled
+def kind_and_member_of(pool: PoolArrays, number: int) -> tuple[int, int]:
+    """Decode the number of a member's timer."""
+    return divmod(number, len(pool.members))
+
+
+@compiled
+def nack_timer(relay_position: int) -> int:
+    """Return the kind of the timer for a probe's first (0), second (1) ... relay."""
+    return FIRST_NACK_TIMER + relay_position
+
+
+@compiled
+def first_awake_ms(process: Record) -> int:
+    """Return a time for which a timer is sure to fire after the member's UNBLOCK_TIMER."""
+    return int(process.blocked_until_ms) + 1
 
 
 @compiled
@@ -54,12 +72,15 @@ def set_timer(pool: PoolArrays, number: int, due_ms: int) -> None:
     """
     cancel_timer(pool, number)
 
-    # Once this millisecond's timers have fired, its slot is not read again for a whole turn.
+    # A millisecond applies the script, fires its timers, and then runs tickers and sockets. During
+    # the last two, this slot is not read again for a whole turn of the wheel.
     clock = pool.clock[0]
-    earliest_ms = clock.now_ms if clock.is_firing_timers else clock.now_ms + 1
+    earliest_ms = clock.now_ms + 1
+    if clock.accepts_timers_for_now:
+        earliest_ms = max(clock.now_ms, _DUE_MS_MIN)
     latest_ms = clock.now_ms + WHEEL_MS - 1
     timer = pool.timers[number]
-    timer.due_ms = min(max(due_ms, earliest_ms, _NOT_SET + 1), latest_ms)
+    timer.due_ms = min(max(due_ms, earliest_ms), latest_ms)
 
     slot = timer.due_ms & _SLOT_MASK
     timer.previous = NONE
