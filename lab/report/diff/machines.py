@@ -1,7 +1,4 @@
-"""Lists what differs between the machines of two runs.
-
-A different machine can explain a different result, so this table comes first in a comparison.
-"""
+"""Lists what differs between the machines of two runs."""
 
 from statistics import median
 

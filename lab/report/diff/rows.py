@@ -21,7 +21,6 @@ class DiffRow(NamedTuple):
 
     @property
     def differs(self) -> bool:
-        """Return whether the two runs have different values."""
         return self.first != self.second
 
     def shortened(self, columns: int) -> "DiffRow":

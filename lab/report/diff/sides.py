@@ -64,7 +64,6 @@ class AlignedRun:
         return TimeAxis(self.times.begin_s - self.origin_s, self.times.end_s - self.origin_s)
 
     def to_common_clock(self, at_s: float | None) -> float | None:
-        """Convert a time from the run's clock to the common clock."""
         return None if at_s is None else at_s - self.origin_s
 
 

@@ -28,7 +28,6 @@ class StateMetrics:
         self._is_open_by_fault: dict[tuple[str, str], bool] = {}
 
     def observe(self, event: Event) -> None:
-        """Update the state with the next event."""
         self.at_s = max(self.at_s, event.at_s)
         match event.kind:
             case "node":

@@ -51,7 +51,6 @@ class StoredRun:
         return datetime.fromisoformat(recorded) if recorded else self.made
 
     def utc_at(self, at_s: float) -> datetime:
-        """Convert a time on the run clock to UTC."""
         return self.started + timedelta(seconds=at_s)
 
     def samples(self) -> Iterator[Event]:

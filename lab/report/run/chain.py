@@ -55,7 +55,6 @@ class TimeAxis:
         return round(100 * min(max(share, 0.0), 1.0), 3)
 
     def width_percent(self, begin_s: float, end_s: float) -> float:
-        """Return the distance between two times in percent."""
         return round(self.percent_at(end_s) - self.percent_at(begin_s), 3)
 
     def period_geometry(self, begin_s: float, end_s: float) -> dict[str, Any]:

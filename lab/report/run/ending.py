@@ -25,7 +25,8 @@ SUBJECT_BY_LINK = {
 def recovery_clause(history: History, verdict: Verdict) -> str:
     """Return a clause such as "; the system recovered 42 s after Kafka's return".
 
-    The clause is empty if nothing failed, or if the run gave the system no chance to recover.
+    Without an operator's action, the clause is empty if nothing failed, or if the run gave the
+    system no chance to recover.
     """
     recovery = verdict.recovery or measure_recovery(history, verdict.links)
     if recovery is not None and recovery.has_acted:

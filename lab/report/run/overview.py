@@ -129,7 +129,6 @@ class Overview:
 
     @cached_property
     def limit_rows(self) -> list[Row]:
-        """Return a row for each judged limit."""
         declared = self.history.header["experiment"].get("limits", ())
         rows = []
         for fields, result in zip(declared, self.limits, strict=False):

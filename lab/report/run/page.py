@@ -232,7 +232,6 @@ class PartialRun:
 
     @property
     def shades(self) -> list[dict[str, Any]]:
-        """Return the shaded periods of the charts."""
         return self.template_variables["timeline"]["shades"] if self.axis else []
 
     def _timeline(self, whole: TimeAxis) -> dict[str, Any]:

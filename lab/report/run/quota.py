@@ -1,7 +1,6 @@
 """Describes a run's Kafka quota and its cost, for the summary.
 
-A quota caps the bytes per second that Kafka takes from a producer. The backlog then drains more
-slowly, so the text puts the time to catch up beside the lines that were lost.
+A quota caps the bytes per second that Kafka takes from a producer.
 """
 
 from lab.checkers.quota import QuotaResult

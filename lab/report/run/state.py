@@ -191,7 +191,8 @@ class RunState:
     def phase_schedule(self) -> tuple[list[tuple[str, float]], float]:
         """Return the timed phases with their real or planned start, and the run's planned end.
 
-        For example: `([("steady", 0), ("outage", 30)], 90)`. No phase precedes the steady one.
+        For example: `([("steady", 0), ("outage", 30)], 90)`. The list is empty until the steady
+        phase begins.
         """
         phases = [(phase, at_s) for phase, at_s in self.begun.items() if phase in TIMED_PHASES]
         if not phases:

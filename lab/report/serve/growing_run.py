@@ -123,7 +123,6 @@ class Replay:
 
     @property
     def finished(self) -> bool:
-        """Return whether all events have been handed out."""
         return self._position == len(self._events)
 
     def second_reader(self) -> "Replay":

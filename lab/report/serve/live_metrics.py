@@ -25,7 +25,6 @@ class LiveMetrics:
 
     @property
     def ended(self) -> bool:
-        """Return whether the run is over."""
         return self._state.ended
 
     def observe(self, events: Iterable[Event]) -> None:

@@ -42,7 +42,6 @@ class Attempt:
 
     @property
     def completed_verdict(self) -> Verdict | None:
-        """Return the verdict if the attempt ran to its end."""
         if self.verdict and self.verdict.status == "completed":
             return self.verdict
         return None

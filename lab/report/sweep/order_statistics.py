@@ -20,7 +20,7 @@ class MedianWithInterval:
     """Holds the median of a figure over several runs, with its confidence interval.
 
     Args:
-        middle: the median, which is infinite if more than half of the values are.
+        middle: the median, which is infinite if at least half of the values are.
         low: the lower end of the interval.
         high: the upper end, or infinity if it is unknown.
         level: the probability that the interval has the true median. It is below
