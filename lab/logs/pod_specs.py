@@ -18,7 +18,7 @@ def pod_template(item: Object) -> Object | None:
 
     spec = item.get("spec") or {}
     if "jobTemplate" in spec:  # A CronJob has its pod template inside the template of its Job.
-        spec = spec["jobTemplate"].get("spec", {})
+        spec = spec["jobTemplate"].get("spec", spec)
 
     template = spec.get("template")
     if isinstance(template, dict) and "containers" in template.get("spec", {}):
