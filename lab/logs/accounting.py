@@ -51,7 +51,7 @@ def account_for_lines(
             acknowledged line.
         arrivals: the lines in the shipper's topic.
         running: the pods that still exist.
-        acks: true for the lab's own logger, whose acknowledgements the tallies count.
+        acks: whether the acknowledged lines in the tallies are this shipper's.
         settled: true once the gaps are final, so that they count as dropped and not as backlog.
     """
     total = LineCounts(duplicates=arrivals.duplicates)

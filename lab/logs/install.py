@@ -196,7 +196,6 @@ def _write_record(
     lab_objects: Sequence[Object],
     deployments: Sequence[Deployment],
 ) -> None:
-    """List everything that will be created, in that order."""
     record = [name for installer in installers for name in installer.object_names]
     record += map(ObjectName.of, lab_objects)
     for deployment in deployments:
@@ -208,11 +207,11 @@ def _ip_by_host(
     deployment: Deployment, routes_with_ips: Sequence[tuple[Route, str]]
 ) -> dict[str, str]:
     """Map each host name in the shipper's config to the lab's Service that stands in for it."""
-    ip_by_host = {}
-    for route, ip in routes_with_ips:
-        if route.deployment == deployment.name and not route.is_ip_address:
-            ip_by_host[route.host] = ip
-    return ip_by_host
+    return {
+        route.host: ip
+        for route, ip in routes_with_ips
+        if route.deployment == deployment.name and not route.is_ip_address
+    }
 
 
 def _missing_namespaces(api: KubeObjects, deployments: Sequence[Deployment]) -> list[Object]:
@@ -312,11 +311,8 @@ def _wanted_pods(cluster: TargetCluster, deployment: Deployment) -> int:
         return len(cluster.app_nodes)
 
     wanted = (workload.kind, workload.namespace, workload.name)
-    by_identity = {}
-    for item in deployment.objects:
-        name = ObjectName.of(item)
-        by_identity[name.kind, name.namespace, name.name] = item
-    return by_identity[wanted]["spec"].get("replicas") or 1
+    controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == wanted)
+    return controller["spec"].get("replicas") or 1
 
 
 def _last_warning(kube: Kube, deployment: Deployment) -> str:

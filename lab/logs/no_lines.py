@@ -62,9 +62,8 @@ def nothing_delivered_error(
 
     servers = [output.title for output in deployment.outputs if output.addresses]
     destinations = ", ".join([*deployment.topics, *servers])
-    filter_sentences = deployment.filters
     summary = "; ".join(
-        [f"none arrived in {destinations} within {waited_s:.0f} s", *filter_sentences]
+        [f"none arrived in {destinations} within {waited_s:.0f} s", *deployment.filters]
     )
     log = f"its log ends with:\n{quoted_deployment_log(kube, deployment)}"
     tried = f"get log lines from the shipper {deployment.name}"

@@ -10,7 +10,7 @@ from pydantic import SecretStr
 
 from lab.adapters.kube import NAMESPACE, PODS, Kube
 from lab.adapters.kube_objects import KubeObjects, ObjectName
-from lab.core.errors import Aborted, TimedOut, Unavailable
+from lab.core.errors import Aborted, TimedOut
 from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
 from lab.logs.containers import quoted_log
@@ -66,6 +66,7 @@ class HttpInstaller:
 
         Raises:
             Aborted: a container has exited, and the pod restarts none.
+            Unavailable: the receiver does not reach all programs yet.
         """
         status = kube.get(f"{PODS}/{POD_NAME}").get("status", {})
         for container in status.get("containerStatuses", ()):
@@ -79,10 +80,7 @@ class HttpInstaller:
                 message = waiting.get("message", "")
                 return f"{name} is waiting: {waiting.get('reason')} {message}".strip()
 
-        try:
-            kube.get(proxy_path(self._plan.layout, port_name="lab", path="/ready"))
-        except Unavailable as error:  # The receiver does not reach all programs yet.
-            return f"{error.failure}: {error.cause}"
+        kube.get(proxy_path(self._plan.layout, port_name="lab", path="/ready"))
         return None
 
 

@@ -167,7 +167,7 @@ def _log_lines(layout: Layout, frontend: Frontend) -> Iterator[str]:
 
 def _fault_lines(layout: Layout, frontend: Frontend, kind: str) -> Iterator[str]:
     """Set txn.node to the sending node, and txn.fault to the way to reject the request, if any."""
-    # The maps have lines such as "10.244.1.0/24 worker" and "worker 503".
+    # The maps have lines such as "198.19.1.0/24 worker" and "worker 503".
     nodes_map = f"{layout.config}/{_NODES_MAP}"
     faults_map = f"{layout.config}/{FAULTS_MAP}"
     yield f"http-request set-var(txn.node) src,map_ip({nodes_map},{UNKNOWN_NODE})"

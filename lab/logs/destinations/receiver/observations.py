@@ -16,7 +16,7 @@ from lab.logs.destinations.receiver.settings import UNKNOWN_NODE
 
 REJECTION_CHARACTERS_MAX = 600
 LINE_ID = re.compile(rb"line:([a-z0-9.-]{1,253}):[0-9]")
-"""Each line that a test writes has an id such as line:writer-a:17. The group is the pod's name."""
+"""Each line of a test has an id such as line:app-control:17. The group is the pod's name."""
 
 
 @dataclass(slots=True)

@@ -157,9 +157,8 @@ class OpenSearch:
         self._unread.add(_written_ranges(output, page, results))
 
         # The shipper sees only its own name of the index.
-        for entry in response:
-            for result in entry.values():
-                result["_index"] = result["_index"].replace(suffix, "")
+        for result in results:
+            result["_index"] = result["_index"].replace(suffix, "")
         return response
 
     def copy_page_to(self, spool: Spool) -> bool:

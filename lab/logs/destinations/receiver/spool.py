@@ -2,7 +2,7 @@
 
 The records of one request form a numbered *batch*. The lab asks for the batches after the last
 number that it has counted. Only that request deletes the earlier batches, so a lost reply loses
-no line. Each line of a test has an *id*, such as line:writer-a:17, by which the lab counts it.
+no line. Each line of a test has an *id*, such as line:app-1:17, by which the lab counts it.
 """
 
 import base64
