@@ -176,9 +176,7 @@ def _ask_relays(pool: PoolArrays, member: int) -> None:
         if is_read_at_once:
             answers.relay_ping(pool, FIRST_SLOT, relay)
 
-    if (
-        prober.probe_phase != state.RELAYS_ASKED
-    ):  # An ack through a relay has already ended the probe.
+    if prober.probe_phase != state.RELAYS_ASKED:  # A relayed ack has already ended the probe.
         return
     if pool.clock[0].now_ms >= prober.deadline_ms:
         _decide_at_deadline(pool, member)

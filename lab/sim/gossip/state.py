@@ -199,7 +199,5 @@ class PoolArrays(NamedTuple):
     lifeguard: Lifeguard
     push_pulls_max: int  # A member serves at most this many push/pulls at a time.
     scale: int  # Each simulated member stands for this many (thinned.py).
-    limits_by_list_length: NDArray[
-        Any
-    ]  # (M + 1,) LIMITS_DTYPE, which grow with the size of the pool
+    limits_by_list_length: NDArray[Any]  # (M + 1,) LIMITS_DTYPE
     suspicion_ms: NDArray[np.int64]  # A suspicion's length, by list length and confirmations

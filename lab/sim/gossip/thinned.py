@@ -40,9 +40,9 @@ PAIRWISE_COUNTERS = ("updates", "false_positives", "resurrections")
 class ThinnedPool(GossipPool):
     """Simulates one member of every `size.scale`, and ignores actions on the others.
 
-    The methods use the members' numbers in the complete pool. The arrays have only the simulated
-    members, at consecutive *indices*. `observers` and the argument of a START are not translated,
-    so they must be servers, whose index is their number.
+    Actions and the log use the members' numbers in the complete pool. Arrays and masks have only
+    the simulated members, at consecutive *indices*. `observers` and the argument of a START are not
+    translated, so they must be servers, whose index is their number.
 
     After the servers, the members form blocks of `scale`. Of block b, the member at the offset
     b mod `scale` is simulated, so that the sample matches no regular order. With a scale of 4:
