@@ -87,14 +87,12 @@ class ExistingWorld:
         self._probe_context = observation.probe_context(self._experiment, cluster, self._kube)
 
     def probes(self) -> Sequence[Probe]:
-        """Return the standard probes without `SKIPPED_PROBES`."""
         if not self._probe_context:
             return []
         probes = standard_probes(self._probe_context)
         return [probe for probe in probes if probe.name not in SKIPPED_PROBES]
 
     def watches(self) -> Sequence[Watch]:
-        """Return the standard watches."""
         return standard_watches(self._probe_context) if self._probe_context else []
 
     def load_generator(self, folder: Path) -> LoadGenerator:
@@ -137,15 +135,12 @@ class ExistingWorld:
         }
 
     def logs_arrive(self, waited_s: float) -> bool:
-        """Return whether each shipper has delivered a line."""
         return self._probe_context is None or observation.logs_arrive(self._probe_context, waited_s)
 
     def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
-        """Store the logs of the services."""
         return save_service_logs(self.cluster, self._kube, folder, last_s, on_kind=False)
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count where every log line went."""
         topics = self._probe_context.topics if self._probe_context else None
         return observation.count_log_lines(self._experiment, self.cluster, self._kube, topics)
 

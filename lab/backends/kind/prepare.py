@@ -60,17 +60,13 @@ def remove_temporary_clusters(
     if remove_group(progress, [main, *neighbours]):
         return True
 
-    leftovers = [cluster for cluster in neighbours if _exists_or_is_starting(cluster)]
+    leftovers = [cluster for cluster in neighbours if cluster.exists_or_is_starting()]
     for cluster in leftovers:
         with progress.step(f"Removing {cluster.name}"):
             cluster.remove()
             with suppress(LabError):  # Leftover routes are harmless, and go away with their nodes.
                 cluster.disconnect([main])
     return bool(leftovers)
-
-
-def _exists_or_is_starting(cluster: KindCluster) -> bool:
-    return cluster.exists() or bool(cluster.kind_create_pids())
 
 
 # The images
@@ -284,9 +280,8 @@ def _start_neighbours(run: Preparation) -> None:
 
     for neighbour in run.neighbours:
         with run.progress.step(f"Starting the pods of {neighbour.name}"):
-            subnet = neighbour.config.networking["serviceSubnet"]
             neighbour_platform.apply_neighbour_manifests(
-                neighbour, settings, experiment.consul.version, subnet
+                neighbour, settings, experiment.consul.version, neighbour.config.service_subnet
             )
 
     for neighbour in run.neighbours:

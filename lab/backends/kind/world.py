@@ -215,9 +215,8 @@ class KindWorld:
 
     def _cpu_watches(self) -> list[Watch]:
         nodes = self.cluster.nodes
-        planned_caps = (
-            self.sizing.guard.planned_caps if self.sizing else dict
-        )  # `dict()` means no caps.
+        # `dict()` means no caps.
+        planned_caps = self.sizing.guard.planned_caps if self.sizing else dict
         ledger = Ledger(FAULT_LEDGER_FILE)
         watches: list[Watch] = [
             CpuSettingsWatch(nodes, nodes.priority_weight(), planned_caps, ledger)
@@ -271,16 +270,13 @@ class KindWorld:
         return settings
 
     def logs_arrive(self, waited_s: float) -> bool:
-        """Return whether each shipper has delivered a line."""
         return observation.logs_arrive(self._context, waited_s, self._deployment)
 
     def save_logs(self, folder: Path, last_s: float) -> list[dict[str, Any]]:
-        """Store the logs of the services and of the kubelets."""
         with closing(self.cluster.kube()) as kube:
             return save_service_logs(self.cluster, kube, folder, last_s, on_kind=True)
 
     def count_log_lines(self) -> dict[str, Any]:
-        """Count where every log line of the experiment went."""
         further = [context.kube for context in self._further_contexts]
         counts = observation.count_log_lines(
             self._experiment, self.cluster, self._context.kube, self._context.topics, further

@@ -71,6 +71,9 @@ class KindCluster(ManagedCluster):
         """Return whether the engine has any of the cluster's nodes."""
         return bool(self.docker.nodes(self.name))
 
+    def exists_or_is_starting(self) -> bool:
+        return self.exists() or bool(self.kind_create_pids())
+
     def running_nodes(self) -> list[str]:
         return [node.name for node in self.docker.nodes(self.name) if node.state == "running"]
 

@@ -192,17 +192,13 @@ def remove_group(progress: Progress, clusters: Sequence[KindCluster]) -> bool:
 
 
 def _remove_in_parallel(progress: Progress, clusters: Sequence[KindCluster]) -> None:
-    present = [cluster for cluster in clusters if _exists_or_is_being_created(cluster)]
+    present = [cluster for cluster in clusters if cluster.exists_or_is_starting()]
     if not present:
         return
 
     names = ", ".join(cluster.name for cluster in present)
     with progress.step(f"Removing {names}"), ThreadPoolExecutor(len(present)) as pool:
         list(pool.map(lambda cluster: cluster.remove(), present))
-
-
-def _exists_or_is_being_created(cluster: KindCluster) -> bool:
-    return cluster.exists() or bool(cluster.kind_create_pids())
 
 
 def _create_further(progress: Progress, cluster: KindCluster) -> None:
