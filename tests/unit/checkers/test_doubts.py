@@ -232,3 +232,15 @@ def test_a_doubt_does_not_excuse_a_real_failure(name):
     verdict = case.verdict(add_failure(platform()))
     assert verdict.link(link).status == "fired"
     assert verdict.verdict == "deviated"
+
+
+def test_a_gap_during_a_fault_is_excused_although_an_earlier_fault_was_injected_later():
+    story = platform().during("pods_running", "lab", (100, 160), None, 50)
+    for number, times_s in enumerate([(90, 170, 180), (95, 96, 165)]):
+        for change, at_s in zip(("open", "injected", "healed"), times_s, strict=True):
+            story.add(at_s, "fault", fault="mine", number=number, change=change, effects=[])
+
+    verdict = story.verdict()
+
+    assert verdict.verdict == "held"
+    assert not verdict.doubts
