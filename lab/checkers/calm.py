@@ -16,13 +16,12 @@ from lab.checkers.series import present_values, samples_between
 from lab.history.history import History
 
 CALM_S = 60.0
-"""The platform must be calm for this long. Chosen: the built-in experiments mark a silent node as
-NotReady after 20 s, and this leaves time for three such periods."""
+"""The platform must be calm for this long. Chosen: three grace periods of a node in `cascade`."""
 
 
 def is_calm(history: History, times: RunTimes, links: Sequence[LinkResult]) -> bool:
     """Return whether the platform has been steady for `CALM_S`, and the backlog is draining."""
-    if any(link.status == "unknown" for link in links):  # An unmeasured link has no probe at all.
+    if any(link.status == "unknown" for link in links):
         return False
 
     requirements = recovery.platform_requirements(history, times)

@@ -63,7 +63,7 @@ def p99_chart(reads: Series) -> list[Sample]:
 
     curve = []
     for read, p99 in zip(reads, sliding_p99(reads), strict=True):
-        # A failed read is kept for its `reason`, which explains the hole in the curve better.
+        # A failed read stands in for a missing p99, so that the chart's legend says "no answer".
         has_no_figure = read.value is None and p99.value is None
         curve.append(read if has_no_figure else p99)
     return curve

@@ -42,7 +42,7 @@ BACKLOG_BYTES_MIN = 20_000
 BACKLOG_SUSTAINED_S = 3
 """A backlog counts if it lasts for more than one sample."""
 LOOK_BACK_S = BACKLOG_SUSTAINED_S
-"""The latest sample is at most this old, because samples are closer together than that."""
+"""An older sample does not count as the size of the backlog at a given moment."""
 
 WATCHED_S_MIN = 15.0
 """A trend needs this many seconds. A shorter period can lie between two flushes of a shipper."""

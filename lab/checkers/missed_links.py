@@ -45,7 +45,7 @@ LINKS_THAT_NEED_STARVATION = range(STARVATION_LINK, METASTABLE_LINK + 1)
 LINKS_OF_RETURNING_NODES = range(GOSSIP_LINK, METASTABLE_LINK + 1)
 """These links fire when the lost nodes return and end their pods."""
 PREREQUISITE_LINKS = range(KAFKA_LINK, EVICTION_LINK + 1)
-"""If one of these links stays quiet, so do all later ones."""
+"""In the cascade, all later links need these."""
 
 MORE_LOAD_ON_CONSUL = "raise workload.watches, or lower shape.consul_cap_multiple"
 ADVICE = {
@@ -111,8 +111,7 @@ def _explain_short_flood(run: MeasuredRun, link: int) -> str | None:
         return None
 
     # What counts is the length that the cascade needs, even if the run planned for another one.
-    is_legacy_run = not planned_flood_s(run.history)
-    needed_s = DEFAULT_FLOOD_S if is_legacy_run else FLOOD_S
+    needed_s = FLOOD_S if planned_flood_s(run.history) else DEFAULT_FLOOD_S
     lasted_s = max(1.0, drained_s - kafka_back_s)
     if lasted_s >= SHORT_FLOOD_SHARE * needed_s:
         return None

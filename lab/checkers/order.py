@@ -19,7 +19,7 @@ AFTEREFFECT_S_MAX = 60.0
 """A link can cause another one until this long after it has recovered. Chosen: a starved node is
 lost after at most 50 s."""
 LINKS_AFTER_EVICTIONS = range(GOSSIP_LINK, DEPLOY_LINK + 1)
-"""In real runs, unlike some simulated ones, links 5 to 9 follow the first eviction."""
+"""In the recorded run of `cascade`, these links follow the first eviction."""
 
 
 def with_causes_and_lags(results: Sequence[LinkResult]) -> list[LinkResult]:

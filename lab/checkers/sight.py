@@ -79,7 +79,7 @@ def without_unseen_claims(
     if not sources:
         return result
 
-    main_source = next(iter(sources))  # A link lists its sources in order of importance.
+    main_source = next(iter(sources))  # The first source is that of the link's measure.
     is_quiet = result.status == "quiet"
     if is_quiet and link.used_samples:  # Samples that the link's check ignored prove nothing.
         sources[main_source] = list(link.used_samples(history))

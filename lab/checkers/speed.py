@@ -27,9 +27,9 @@ STEADY_SETTING = "caps_host_work_ms"
 FLOOD_SETTING = "caps_flood_host_work_ms"
 
 DEFAULT_FLOOD_S = 90.0
-"""The planned length of the flood in runs that are too old to have recorded their plan."""
+"""The flood's assumed length if the sizing record has no plan. Older versions planned for it."""
 WINDOW_S = 30.0
-"""A slowdown must last this long, which covers the time until Kubernetes marks a node NotReady."""
+"""A slowdown is sought in sliding windows of this length, which covers a node's grace period."""
 WINDOW_STEP_S = 5.0
 
 
@@ -201,7 +201,7 @@ def _flood_length_s(history: History) -> float:
 
 def planned_flood_s(history: History) -> float | None:
     """Return the length of the flood for which the caps were set, if the run recorded it."""
-    figures = history.sizing.sizing  # The inner field has the figures of the sizing step.
+    figures = history.sizing.sizing
     return figures.planned_flood_s if figures else None
 
 

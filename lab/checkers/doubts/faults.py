@@ -59,7 +59,7 @@ def fault_fell_short(run: MeasuredRun) -> Iterator[Finding]:
 
     It could explain quiet results after its planned start.
     """
-    for shortfall in find_shortfalls(run.history, run.times):  # It has the thresholds.
+    for shortfall in find_shortfalls(run.history, run.times):
         reason = f"{shortfall.reason}, so the run was milder than its plan"
         yield Finding(reason, pass_scope=Scope(periods_s=since(shortfall.since_s)))
 

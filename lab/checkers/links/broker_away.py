@@ -24,7 +24,6 @@ CONSECUTIVE_FAILURES = 2
 SILENCE_S_MIN = 5
 """A broker on a starved node can be silent for 2 s. A real outage takes much longer than this."""
 RECOVERED_ANSWER_AGE_S_MAX = SILENCE_S_MIN / 2
-"""A recovery allows half of that, which is just above the 2 s of a starved node."""
 
 
 def check(history: History, times: RunTimes) -> LinkResult:

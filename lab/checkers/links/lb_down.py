@@ -46,7 +46,7 @@ from lab.history.history import Event, History, Sample
 STALE_CONFIG_AGE_S = 15
 """A configuration is stale at this age, which is five times the normal delay of a change."""
 STALE_AGE_FACTOR = 3
-"""The age must also reach this multiple of the highest age in the steady phase."""
+"""The age must also reach this multiple of its p99 in the steady phase."""
 
 LOST_SHARE_MIN = 0.5
 """Losing this share of the backends is an outage for the users. One node in five is only 0.2."""

@@ -32,7 +32,7 @@ from lab.history.history import Event, History, Sample
 
 RATE_GROWTH_FACTOR = 3
 LINES_PER_S_MIN = 100
-"""A flood ships this multiple of the highest steady rate, and at least this many per second."""
+"""A flood ships this multiple of the steady rate's p99, and at least this many per second."""
 RATE_SUSTAINED_S = 1
 """A high rate must last, because catching up after a short stall triples it for one sample."""
 
@@ -121,7 +121,6 @@ def threshold_bytes(links: Sequence[LinkResult]) -> float:
 
 def broker_heal_events(history: History) -> list[Event]:
     """Return the events that heal a fault of the broker."""
-    # A `seq` is the sequence number of an event in the history.
     heal_seqs = {fault.heal_seq for fault in history.faults_with(Effect.KAFKA_AWAY)}
     return [event for event in history.events_of("fault") if event.seq in heal_seqs]
 

@@ -54,7 +54,6 @@ NO_ACTIVE_INSTANCE_S = 6
 """This silence fires the link. It is longer than a missed sample, and shorter than a failover,
 which waits for Consul's lock delay of 15 s."""
 RECOVERED_SILENCE_S_MAX = NO_ACTIVE_INSTANCE_S * 2 / 3
-"""A recovery needs a silence that is clearly below the one that fires."""
 GAP_S_MIN = NO_ACTIVE_INSTANCE_S
 """This time between two polls is a gap, because it would fire the link by itself."""
 GAP_BEFORE_FAILURE_S_MIN = 2 * GAP_S_MIN
