@@ -289,9 +289,10 @@ def _member_time(history: History, series: str, period_s: Period) -> MemberTime 
     if not counts:
         return None
 
-    member_s = 0.0
-    for (at_s, count), (next_s, _) in pairwise([*counts, (end_s, 0)]):
-        member_s += count * min(next_s - at_s, SAMPLE_GAP_S_MAX)
+    member_s = sum(
+        count * min(next_s - at_s, SAMPLE_GAP_S_MAX)
+        for (at_s, count), (next_s, _) in pairwise([*counts, (end_s, 0)])
+    )
 
     final_counts = [count for at_s, count in counts if at_s >= end_s - FINAL_WINDOW_S]
     return MemberTime(
