@@ -149,8 +149,9 @@ def execute(
 
     with contextlib.ExitStack() as resources:
         lab = _KindLab(console, test, resources, live_page=live_page)
+        host = _host_facts(lab.cluster)
         request = ShipperTestRequest(
-            plan=test.stored_plan().model_copy(update={"host": _host_facts(lab.cluster)}),
+            plan=test.stored_plan().model_copy(update={"host": host}),
             rounds=test.rounds,
             wait_s=test.request.wait_s,
             out=out,

@@ -139,14 +139,13 @@ def describe_shipper(shipper: ShipperVerdict) -> str:
 
 def _loss_clauses(losses: Sequence[ScenarioVerdict], total: str) -> Iterator[str]:
     """Yield clauses such as `failed to deliver 61 lines in 1 of 19 scenarios`."""
-    counts = {verdict.scenario: verdict.count for verdict in losses if verdict.count}
-    missing = sum(count.missing for count in counts.values())
+    missing = sum(verdict.count.missing for verdict in losses if verdict.count)
     if missing:
         clause = f"failed to deliver {pluralize(missing, 'line')} in {len(losses)} of {total}"
         accepted = sum(verdict.outcome == "accepted" for verdict in losses)
         yield f"{clause} ({accepted} accepted)" if accepted else clause
 
-    stuck = [scenario for scenario, count in counts.items() if count.stuck]
+    stuck = [verdict.scenario for verdict in losses if verdict.count and verdict.count.stuck]
     if stuck:
         yield f"was stuck in {join_with_and(stuck)}"
 

@@ -230,3 +230,12 @@ def test_damaged_stored_fix_command_is_not_suggested(tmp_path, command):
 
     steps = next_steps(judged.test.plan, judged.scorecard, tmp_path, verbose=False)
     assert [suggested for suggested, _ in steps] == [f"lab report {tmp_path} --open"]
+
+
+def test_summary_adds_up_all_rows_if_a_search_repeats_the_name_of_a_scenario_file(tmp_path):
+    test = judge_folder(store(tmp_path, {"shortest-loss": [outcome(lost=5)]})).test
+    plan = test.plan.model_copy(update={"scenarios": test.plan.scenarios * 2})
+
+    card = judge_shipper_test(replace(test, plan=plan))
+
+    assert "failed to deliver 10 lines in 2 of 2 scenarios" in summarize(card)
