@@ -151,7 +151,7 @@ class _FixRun:
         if not self.plan.request.write:
             return result
         try:
-            write_patch(patch)  # This edits the user's files.
+            write_patch(patch)
         except Refused as error:  # A file may have been edited during the tests.
             self.console.error(error)
             return result

@@ -20,7 +20,7 @@ from lab.shippers.scorecard.verdicts import Outcome, ScenarioVerdict, ShipperVer
 from lab.shippers.scorecard.wording import describe_loss, describe_shipper, short_result
 
 INPUT_FOLDER = "input"
-"""The fix that `lab example` copies has the patched files in this subfolder. Others have none."""
+"""The fix that `lab example` copies has the files to patch in this subfolder. Others have none."""
 OUTCOME_TITLES: dict[FixOutcome, str] = {
     "fixed": "Fixed",
     "partly fixed": "Partly fixed",

@@ -3,8 +3,8 @@
 Besides the lines that a test counts, each pod writes numbered *heartbeat* lines. A shipper works on
 a node if it delivers new heartbeats from there. Each pod's heartbeats form one *stream*.
 
-A round calls the public functions from top to bottom. It replaces shippers only after a problem,
-and drains them only before it freezes their destinations.
+A round calls the public functions from top to bottom. It replaces shippers only after a problem or
+for a round of `--explore`, and drains them only before it freezes their destinations.
 """
 
 from collections.abc import Mapping, Sequence

@@ -130,7 +130,7 @@ class WriteBurst(Step):
 
     def run(self, context: ScenarioContext) -> Running:
         rejections = RejectionCounter(context, "batch-size")
-        last = context.written() + BURST_LINES  # This is the number of the burst's last line.
+        last = context.written() + BURST_LINES
         context.observer.mark("Burst")
         freeze = FreezeNodeShippers(fault="freeze-node-shippers", node=context.node)
         thaw = context.observer.inject(freeze)
