@@ -328,8 +328,10 @@ def _retry_pause_s(reader: Reader, options: Options) -> float:
 
 
 def _http_retry_pause_s(reader: Reader, exporter: _Component) -> float:
+    # This is read for every exporter, so that the lab never guesses a variable in it.
+    common_pause_s = _retry_pause_s(reader, exporter.options)
     if exporter.kind != "elasticsearch":
-        return _retry_pause_s(reader, exporter.options)
+        return common_pause_s
 
     # This exporter has its own retries, whose pause doubles each time.
     retry = section(exporter.options, "retry")

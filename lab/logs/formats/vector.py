@@ -198,19 +198,19 @@ def _read_remap(reader: Reader, kind: Text, options: Options) -> None:
     drops_on_abort = reader.flag(options.get("drop_on_abort"), default=True)
     keeps = script_keeps(code) if drops_on_abort else ALWAYS
     # A script can do anything, so it may also drop lines by chance.
-    reader.settings.add_filter(
-        "transform remap", place=kind, rule=scripts, samples=True, keeps=keeps
-    )
+    rule = [*scripts, options.get("condition")]
+    reader.settings.add_filter("transform remap", place=kind, rule=rule, samples=True, keeps=keeps)
 
 
 def _read_dropping_transform(reader: Reader, kind: Text, options: Options) -> None:
     raw_condition = options.get("condition")  # It is VRL code, or a mapping with that in `source`.
     condition = reader.value(section(raw_condition).get("source") or raw_condition)
-    calls_random_function = "random_" in str(raw_condition)  # An example is random_bool().
+    rule = [*_scripts(reader, options), raw_condition]
+    calls_random_function = "random_" in str(rule)  # An example is random_bool().
     reader.settings.add_filter(
         f"transform {kind}",
         place=kind,
-        rule=raw_condition,
+        rule=rule,
         samples=kind == "sample" or calls_random_function,
         keeps=parse_expression(condition) if kind == "filter" else None,
     )

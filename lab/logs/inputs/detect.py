@@ -94,7 +94,7 @@ def _read_as_given(
     """Read the input itself. Also return its renderer, which keeps the rendered files."""
     chart = chart_reference(source.path) or ""
     extra = read_extra_files(source)
-    _refuse_unusable_files(extra, source.path if chart else "")
+    _refuse_unusable_files(extra, source.path if chart else None)
     added_objects = _checked_objects(extra.manifests)
 
     if not chart:
@@ -128,16 +128,16 @@ def _read_as_given(
     return draft, renderer
 
 
-def _refuse_unusable_files(extra: ExtraFiles, chart: str) -> None:
-    """Check the files of -f. `chart` is empty if the input is no chart."""
-    wrappers_max = 1 if chart else 0
+def _refuse_unusable_files(extra: ExtraFiles, chart: str | None) -> None:
+    """Check the files of -f. `chart` is None if the input is no chart."""
+    wrappers_max = 0 if chart is None else 1
     if len(extra.wrappers) > wrappers_max:
         name = extra.wrappers[-1]
         cause = f"{name} installs a chart itself, and -f takes one such file, after a chart"
         advice = f"give it alone, or its kustomization: lab shipper test {name}"
         raise Refused(f"use {name} as values", cause, advice)
     for file in extra.values:
-        refuse_if_fleet_bundle(file, chart)
+        refuse_if_fleet_bundle(file, chart or "")
 
 
 def _checked_objects(manifests: Sequence[TextFile]) -> list[tuple[str, Object]]:

@@ -234,9 +234,7 @@ def _bound_rules(container: Container, account: str) -> Iterator[Object]:
 def _has_token(pod: Object, account: Object) -> bool:
     key = "automountServiceAccountToken"
     is_automounted = pod.get(key, account.get(key, True))
-    projected = [section(volume, "projected") for volume in pod.get("volumes", ())]
-    sources = [source for volume in projected for source in volume.get("sources", ())]
-    return bool(is_automounted) or any("serviceAccountToken" in source for source in sources)
+    return bool(is_automounted) or "serviceAccountToken" in str(pod.get("volumes"))
 
 
 def _describe(permissions: list[_Permission]) -> str:

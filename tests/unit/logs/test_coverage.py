@@ -403,3 +403,28 @@ TAGGED = tail("*.log", "Tag kube.*")
 )
 def test_only_outputs_that_can_get_the_same_lines_are_said_to_hide_a_loss(load, config, can_hide):
     assert ("hides the other's loss" in "".join(load(config).untested)) is can_hide
+
+
+def test_unset_variable_in_the_retries_of_the_elasticsearch_exporter_is_asked_for(load):
+    config = """
+receivers: {filelog: {include: [/var/log/pods/*/*/*.log]}}
+exporters:
+  elasticsearch:
+    endpoint: http://es.example:9200
+    retry_on_failure: {max_interval: "${env:PAUSE_ID}"}
+service: {pipelines: {logs: {receivers: [filelog], exporters: [elasticsearch]}}}
+"""
+    with pytest.raises(Refused, match="PAUSE_ID is not set, and its value may decide"):
+        load(config)
+
+
+@pytest.mark.parametrize(
+    "transform",
+    [
+        "{type: filter, inputs: [pods], source: .kubernetes.pod_namespace}",
+        "{type: remap, inputs: [pods], drop_on_error: true, condition: .kubernetes.pod_namespace}",
+    ],
+)
+def test_both_the_source_and_the_condition_of_a_transform_can_select_pods(load, transform):
+    deployment = load(vector(rest=f"transforms: {{some: {transform}}}"))
+    assert "selects pods" in str(deployment.untested)

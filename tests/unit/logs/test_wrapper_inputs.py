@@ -911,3 +911,10 @@ def test_bundle_of_fleet_is_refused_with_a_command_that_works(load, way):
 def test_values_file_without_an_effect_gets_a_warning(load, text, warning):
     warnings = load({"own.yaml": text}, "charts/agent", values=["own.yaml"]).warnings
     assert [warning in one for one in warnings] == [True] * bool(warning)
+
+
+def test_empty_name_of_a_chart_in_the_current_folder_takes_a_wrapper(tmp_path, monkeypatch):
+    write(tmp_path, CHART | {"release.yaml": json.dumps(helm_release(values=TEAM))})
+    monkeypatch.chdir(tmp_path / "charts/agent")
+    source = ShipperInput(path="", values=["../../release.yaml"])
+    assert seen(load_deployment(source, helm=lambda: HELM)) == TEAM
