@@ -428,3 +428,7 @@ service: {pipelines: {logs: {receivers: [filelog], exporters: [elasticsearch]}}}
 def test_both_the_source_and_the_condition_of_a_transform_can_select_pods(load, transform):
     deployment = load(vector(rest=f"transforms: {{some: {transform}}}"))
     assert "selects pods" in str(deployment.untested)
+
+
+def test_limit_of_drop_event_is_no_rate_limit(load):
+    assert load(filebeat() + "processors: [{drop_event: {limit: 600/m}}]").rate_limit is None

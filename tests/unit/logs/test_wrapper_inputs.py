@@ -918,3 +918,9 @@ def test_empty_name_of_a_chart_in_the_current_folder_takes_a_wrapper(tmp_path, m
     monkeypatch.chdir(tmp_path / "charts/agent")
     source = ShipperInput(path="", values=["../../release.yaml"])
     assert seen(load_deployment(source, helm=lambda: HELM)) == TEAM
+
+
+@pytest.mark.parametrize("release", [helm_release(), from_secret(optional=True)])
+def test_empty_mapping_beside_a_release_is_refused_whatever_its_values_are(load, release):
+    with pytest.raises(Refused, match="it is not a Kubernetes object"):
+        load({"a.yaml": json.dumps(release) + "\n---\n{}\n"})
