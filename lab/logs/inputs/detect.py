@@ -112,7 +112,7 @@ def _read_as_given(
         helm,
         kubectl,
         wrapper_path=file_to_read,
-        repository=Repository(folder, added_objects),  # This is the git working copy.
+        repository=Repository(folder, added_objects),
         user_chart=chart,
         user_values=extra.values,
         extra_manifests=extra.manifests,

@@ -198,7 +198,7 @@ def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
     """Yield the URLs whose kind of server is known. The most specific sign decides.
 
     That is a path such as /loki/api/v1/push, then a block such as `loki.write` around the URL, and
-    then a port such as 3100.
+    then a port such as 9200.
     """
     for line, kind_of_block in address_variables.mark_loki_urls(lines):
         for text in urls_in(line):

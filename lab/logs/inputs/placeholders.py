@@ -10,7 +10,6 @@ from collections.abc import Iterable
 from lab.logs.formats.text import TextFile, mistake
 from lab.logs.inputs.log_access import code_lines
 
-# All repetitions are bounded, so that a very long line cannot make the search slow.
 _PLACEHOLDER = (
     # Rancher Fleet: ${ .ClusterName }
     r"\$\{\s{0,9}(?:\w+ ){0,3}\.[A-Z][^}]{0,200}\}"

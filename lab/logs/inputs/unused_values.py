@@ -14,7 +14,7 @@ from lab.logs.formats.yaml_files import yaml_config
 from lab.logs.inputs.chart import default_values
 from lab.logs.inputs.release import Release
 
-_KEY_DEPTH_MAX = 10  # The trees are walked recursively, and a --set may have any number of dots.
+_KEY_DEPTH_MAX = 10
 _SIMILARITY_MIN = 0.75  # About one letter in four may differ.
 
 
@@ -54,7 +54,7 @@ def _describe_unknown_keys(
         similar = difflib.get_close_matches(key, list(defaults), n=1, cutoff=_SIMILARITY_MIN)
         similar += [f"{name}.{key}" for name in defaults if key in section(defaults, name)]
 
-        location = where(key) or "--set"  # A key from a file knows its file and line.
+        location = where(key) or "--set"
         if similar:
             yield f"the chart has no value {path} ({location}), but it has {prefix}{similar[0]}"
         elif not prefix:

@@ -63,7 +63,7 @@ class ValuesLoader:
         if found and text is not None:
             self._add_text(reference, text)
             note = f"The values of {reference.label} are read from {found.file}."
-        elif CREDENTIAL_NAME.search(reference.target_path):  # The lab's servers take any password.
+        elif CREDENTIAL_NAME.search(reference.target_path):
             target = reference.target_path
             self.release.settings.append(("--set-string", f"{target}={_STAND_IN_PASSWORD}"))
             note = f"The value {target} from {reference.label} gets a password of the lab."
