@@ -36,7 +36,7 @@ class _Drawbacks(NamedTuple):
     """Holds what speaks against a value. As a sort key, earlier fields weigh more."""
 
     is_for_other_container: bool  # Such as "initContainer.volumeMounts".
-    is_unset: bool  # Only a template names it. Not even the chart's defaults have it.
+    is_unset: bool  # It is null, or only a template names it.
     is_not_for_additions: bool  # Such as `volumes`, as opposed to `extraVolumes`.
     is_command: bool  # `command`, as opposed to `args`.
     is_not_set_by_user: bool

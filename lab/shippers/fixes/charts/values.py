@@ -169,7 +169,7 @@ class _ChartEditor:
                 if not self.find_differences(result.changes):
                     return result
 
-        # Second, try any values. If these cannot meet the goals, neither can fewer.
+        # Second, try any values.
         result = meet_goals(values, goals, render)
         differences = self.find_differences(result.changes)
         if not differences:

@@ -92,7 +92,7 @@ def _common_retry_edits(
 def _elasticsearch_retry_edits(scope: EditScope, exporter: Setting) -> list[ConfigEdit]:
     retry = exporter["retry"]
     is_off = not retry["enabled"].flag(default=True)
-    old_count = retry["max_requests"]  # `max_retries` has replaced this setting.
+    old_count = retry["max_requests"]  # The exporter refuses this together with `max_retries`.
     if (is_off and scope.must_keep(retry["enabled"])) or scope.must_keep(old_count):
         return []
 
