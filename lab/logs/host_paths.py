@@ -19,22 +19,6 @@ RECORD_FOLDER = "/var/lib/cascade-lab/host-paths"
 TIMEOUT_S = 60.0
 """Deleting a disk buffer of 500 MB takes a few seconds on a busy machine."""
 
-_SYSTEM_FOLDERS = (
-    "/proc",
-    "/sys",
-    "/dev",
-    "/run",
-    "/var/log/pods",
-    "/var/log/containers",
-    "/var/log/journal",
-    "/var/lib/kubelet",
-    "/var/lib/containerd",
-    "/var/lib/docker",
-    "/var/lib/cascade-lab",
-)
-"""The node's own programs keep creating files here, so no existing folder in these is cleaned."""
-_SYSTEM_CASE_PATTERN = "|".join(f"{folder}/*" for folder in _SYSTEM_FOLDERS)
-
 _RECORD_SCRIPT = rf"""
 mkdir -p {RECORD_FOLDER}
 cd {RECORD_FOLDER}
@@ -48,7 +32,12 @@ record_path() {{
     while [ ! -e "$(dirname "$path")" ]; do path=$(dirname "$path"); done
     printf '%s\n' "$path" >>absent
   elif [ "$access" = writable ] && [ -d "$path" ]; then
-    case "$path/" in {_SYSTEM_CASE_PATTERN}) return ;; esac
+    # The node's own programs keep creating files in these folders, so they are not cleaned.
+    case "$path/" in
+      /proc/*|/sys/*|/dev/*|/run/*) return ;;
+      /var/log/pods/*|/var/log/containers/*|/var/log/journal/*) return ;;
+      /var/lib/kubelet/*|/var/lib/containerd/*|/var/lib/docker/*|/var/lib/cascade-lab/*) return ;;
+    esac
     find "$path" -mindepth 1 -maxdepth 1 >>present
     printf '%s\n' "$path" >>folders
   fi
