@@ -140,7 +140,7 @@ def _tables_context(history: History, verdict: Verdict, origin_s: float) -> dict
         "neighbour_links": neighbour_rows,
         "caveat": why.CAUSE_CAVEAT,
         "logs": tables.log_line_shares(verdict),
-        "log_files": history.events_of("log_file"),
+        "log_files": list(history.events_of("log_file")),
         "settings": tables.settings_by_group(history),
     }
 

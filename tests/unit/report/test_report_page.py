@@ -465,3 +465,10 @@ def test_the_chart_of_failed_deploys_never_falls_although_overlapping_deploys_ar
         story.add(at_s, "sample", series="deploys_failed", target="token", value=total)
     (line,) = next(panel for panel in build_panels(story.history()) if panel.id == "failed").lines
     assert [point.value for point in line.points] == [1, 2, 3, 4]
+
+
+def test_only_a_run_with_saved_logs_has_a_section_for_them():
+    with_log = baseline().add(1, "log_file", name="consul-0", lines=1)
+
+    assert "Logs of the services" in render_report(*with_log.judged())
+    assert "Logs of the services" not in render_report(*baseline().judged())
