@@ -87,6 +87,9 @@ def _phase_end_s(history: History, phase: str, default_s: float) -> float:
 def _integrate(history: History, series: str, begin_s: float, end_s: float) -> float:
     """Return a series' integral. A sample lasts until the next, and a missing value counts as 0."""
     samples = [sample for sample in history.samples(series) if begin_s <= sample.at_s <= end_s]
+    if not samples:
+        return 0.0
+
     ends_s = [sample.at_s for sample in samples[1:]] + [end_s]
     return sum(
         (until_s - sample.at_s) * sample.value
