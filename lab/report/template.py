@@ -27,6 +27,9 @@ STYLE_SHEET_FILES = (
 )
 SCRIPT_FILES = (
     "vendor/uplot.min.js",
+    "format.js",
+    "lines.js",
+    "plot.js",
     "charts.js",
     "controls.js",
     "numbers.js",

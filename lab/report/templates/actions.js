@@ -1,35 +1,48 @@
 "use strict";
-// Sends the commands of the buttons. The secret arrives in the fragment of the address, which a browser sends to no server.
+// Sends the commands of the buttons. The secret arrives in the fragment of the address, which a
+// browser sends to no server.
 (() => {
   const STORAGE_NAME = "lab-secret";
   const buttons = document.querySelectorAll("#actions button");
   const reply = document.getElementById("action-reply");
 
-  const showLock = () => {
-    const given = /^#secret=([\w-]+)$/.exec(location.hash);
-    if (given) {
-      sessionStorage.setItem(STORAGE_NAME, given[1]);
+  function updateLock() {
+    const secret = /^#secret=([\w-]+)$/.exec(location.hash)?.[1];
+    if (secret) {
+      sessionStorage.setItem(STORAGE_NAME, secret);
       history.replaceState(null, "", location.pathname);
     }
-    const unlocked = sessionStorage.getItem(STORAGE_NAME) !== null;
-    document.getElementById("actions-locked").hidden = unlocked;
-    for (const button of buttons) button.disabled = !unlocked;
-  };
 
-  const send = async ({ verb, action }) => {
+    const isUnlocked = sessionStorage.getItem(STORAGE_NAME) !== null;
+    document.getElementById("actions-locked").hidden = isUnlocked;
+    for (const button of buttons) {
+      button.disabled = !isUnlocked;
+    }
+  }
+
+  async function sendCommand({ verb, action }) {
     reply.textContent = "Waiting for the run ...";
     try {
-      const headers = { "Content-Type": "application/json", Authorization: `Bearer ${sessionStorage.getItem(STORAGE_NAME)}` };
-      const response = await fetch("/act", { method: "POST", headers, body: JSON.stringify({ verb, action }) });
+      const secret = sessionStorage.getItem(STORAGE_NAME);
+      const response = await fetch("/act", {
+        method: "POST",
+        headers: { "Content-Type": "application/json", Authorization: `Bearer ${secret}` },
+        body: JSON.stringify({ verb, action }),
+      });
       reply.textContent = await response.text();
-      if (response.status === 403) sessionStorage.removeItem(STORAGE_NAME);
-      showLock();
+
+      if (response.status === 403) {
+        sessionStorage.removeItem(STORAGE_NAME);
+      }
+      updateLock();
     } catch {
       reply.textContent = "The lab did not answer.";
     }
-  };
+  }
 
-  for (const button of buttons) button.addEventListener("click", () => send(button.dataset));
-  addEventListener("hashchange", showLock);
-  showLock();
+  for (const button of buttons) {
+    button.addEventListener("click", () => sendCommand(button.dataset));
+  }
+  addEventListener("hashchange", updateLock);
+  updateLock();
 })();

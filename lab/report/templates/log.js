@@ -2,44 +2,59 @@
 // Links the log of Kubernetes events to the charts' cursor, and filters it by text and by time.
 (() => {
   const log = document.querySelector(".row.log");
-  if (!log) return;
-  const box = log.querySelector(".entries");
-  const rows = [...log.querySelectorAll("tbody tr")];
-  const buttons = rows.map((row) => row.querySelector("button"));
-  const times = buttons.map((button) => Number(button.dataset.at));
-  let near = null;
-
-  const mark = (row) => {
-    if (near) near.classList.remove("near");
-    near = row;
-    if (row) row.classList.add("near");
-  };
-  lab.on("at", (at) => {
-    if (at === null) { mark(null); return; }
-    let found = null;
-    times.forEach((when, place) => { if (when <= at + 0.05 && !rows[place].hidden) found = rows[place]; });
-    if (found === near) return;
-    mark(found);
-    if (found && !box.contains(document.activeElement)) box.scrollTop = found.offsetTop - box.clientHeight / 2;
+  if (!log) {
+    return;
+  }
+  const scrollBox = log.querySelector(".entries");
+  const searchField = log.querySelector("input");
+  const entries = [...log.querySelectorAll("tbody tr")].map((row) => {
+    const button = row.querySelector("button");
+    return { row, button, at: Number(button.dataset.at), text: row.textContent.toLowerCase() };
   });
-  buttons.forEach((button, place) => {
-    button.addEventListener("click", () => { lab.pointAt(times[place]); mark(rows[place]); });
-    button.addEventListener("blur", () => lab.showAt(null));
-  });
+  let markedRow;
 
-  const words = rows.map((row) => row.textContent.toLowerCase());
-  const found = log.querySelector(".found");
-  const asked = log.querySelector("input");
-  const narrow = () => {
+  function markRow(row) {
+    markedRow?.classList.remove("near");
+    markedRow = row;
+    markedRow?.classList.add("near");
+  }
+
+  // Marks the last visible event up to the cursor, and scrolls to it unless the log has the focus.
+  function followCursor(at) {
+    if (at === null) {
+      markRow(undefined);
+      return;
+    }
+    const row = entries.findLast((entry) => entry.at <= at + 0.05 && !entry.row.hidden)?.row;
+    if (row === markedRow) {
+      return;
+    }
+
+    markRow(row);
+    if (row && !scrollBox.contains(document.activeElement)) {
+      scrollBox.scrollTop = row.offsetTop - scrollBox.clientHeight / 2;
+    }
+  }
+
+  function filterRows() {
     const [from, to] = lab.view();
-    const wanted = asked.value.toLowerCase().split(/\s+/).filter(Boolean);
-    let count = 0;
-    rows.forEach((row, place) => {
-      row.hidden = times[place] < from || times[place] > to || !wanted.every((word) => words[place].includes(word));
-      if (!row.hidden) count += 1;
+    const words = searchField.value.toLowerCase().split(/\s+/).filter(Boolean);
+    for (const { row, at, text } of entries) {
+      row.hidden = at < from || at > to || !words.every((word) => text.includes(word));
+    }
+
+    const count = entries.filter(({ row }) => !row.hidden).length;
+    log.querySelector(".found").textContent = count === entries.length ? "" : `${count} shown`;
+  }
+
+  lab.on("cursor", followCursor);
+  for (const { row, button, at } of entries) {
+    button.addEventListener("click", () => {
+      lab.pointAt(at);
+      markRow(row);
     });
-    found.textContent = count === rows.length ? "" : count + " shown";
-  };
-  asked.addEventListener("input", narrow);
-  lab.on("view", narrow);
+    button.addEventListener("blur", () => lab.showAt(null));
+  }
+  searchField.addEventListener("input", filterRows);
+  lab.on("view", filterRows);
 })();
