@@ -60,7 +60,7 @@ class CoordinatorClient:
     def __init__(self, context: Context) -> None:
         self._context = context
         self._lock = threading.Lock()
-        self._session: _Session | None = None
+        self._session: _RelaySession | None = None
 
     def send_all(self, commands: Mapping[str, Mapping[str, Any]], within_s: float) -> list[Any]:
         """Send each node its command in parallel, and return the answers in the same order.
@@ -91,11 +91,11 @@ class CoordinatorClient:
     def _connected_client(self) -> RpcClient:
         with self._lock:
             if self._session is None or self._session.client.closed:
-                self._session = _Session(self._context)
+                self._session = _RelaySession(self._context)
             return self._session.client
 
 
-class _Session:
+class _RelaySession:
     """Runs the relay in the coordinator's pod, and passes its output to `client` in a thread."""
 
     def __init__(self, context: Context) -> None:

@@ -74,12 +74,12 @@ class NodeAgent:
     def __init__(self, docker: Docker) -> None:
         self._docker = docker
         self._lock = threading.Lock()
-        self._session: _Session | None = None
+        self._session: _AgentSession | None = None
 
     def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
         with self._lock:
             if self._session is None or self._session.client.closed:
-                self._session = _Session(self._docker)
+                self._session = _AgentSession(self._docker)
             session = self._session
         return session.send_and_wait({COMMAND_KEY: command, **params}, within_s)
 
@@ -91,7 +91,7 @@ class NodeAgent:
             self._session = None
 
 
-class _Session:
+class _AgentSession:
     """Runs the agent in its container, and passes its output to `client` in a thread."""
 
     def __init__(self, docker: Docker) -> None:

@@ -95,7 +95,7 @@ class LocalSite:
         hosts: Collection[str] = (),
         post: Post | None = None,
     ) -> None:
-        self._server = _Server(listener, answer, post, hosts)
+        self._server = _SiteServer(listener, answer, post, hosts)
         self.address = listener_url(listener)
 
     def serve(self, close_within_s: float | None = 0.2) -> None:
@@ -138,7 +138,7 @@ class _RepliesInProgress:
             self._reply_sent.wait_for(lambda: not self._tokens, within_s)
 
 
-class _Server(ThreadingHTTPServer):
+class _SiteServer(ThreadingHTTPServer):
     """Accepts connections on a given socket, and holds what their handlers share."""
 
     def __init__(
@@ -163,7 +163,7 @@ class _Server(ThreadingHTTPServer):
 class _ReadOnlyHandler(BaseHTTPRequestHandler):
     """Answers the GET and HEAD requests of one connection."""
 
-    server: _Server
+    server: _SiteServer
     protocol_version = "HTTP/1.1"
     wbufsize = -1
     """Buffering sends the headers and a short body in one packet."""

@@ -35,7 +35,7 @@ ORDERLY_POD_ENDS = ("update", "kill", "lab", "outside")
 
 
 @dataclass(frozen=True, slots=True)
-class MemberChange:
+class ChangeWithCause:
     """Holds a `member_change` event, and the end or creation of a pod that explains it, if any."""
 
     event: Event
@@ -57,7 +57,7 @@ def steady_pool_size(history: History, times: RunTimes) -> int:
     return int(median_low(alive)) if alive else 0
 
 
-def member_changes(history: History) -> Iterator[MemberChange]:
+def member_changes(history: History) -> Iterator[ChangeWithCause]:
     """Yield each change of a member, with the change of its pod if that explains it.
 
     The end of a pod explains that its members are gone. The creation of a pod explains only the
@@ -76,7 +76,7 @@ def member_changes(history: History) -> Iterator[MemberChange]:
             join = (event["member"], pod_change.event.seq)
             is_explained = join not in explained_joins
             explained_joins.add(join)
-        yield MemberChange(event, pod_change if is_explained else None)
+        yield ChangeWithCause(event, pod_change if is_explained else None)
 
 
 def _with_latest_pod_change(history: History) -> Iterator[tuple[Event, PodChange | None]]:

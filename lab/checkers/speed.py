@@ -47,7 +47,7 @@ class SlowPeriod(NamedTuple):
     description: str
 
 
-class _Reference(NamedTuple):
+class _ReferenceSpeed(NamedTuple):
     work_ms: float
     origin: str  # For example "when the caps were set".
 
@@ -93,7 +93,7 @@ def find_slow_periods(history: History, times: RunTimes, factor_min: float) -> l
     return slow_periods
 
 
-def _caps_reference(history: History, times: RunTimes) -> _Reference | None:
+def _caps_reference(history: History, times: RunTimes) -> _ReferenceSpeed | None:
     if _reuses_caps(history):
         # The control's flood decided its result, so its speed at that time is preferred.
         work_ms = history.sizing.caps_flood_host_work_ms or history.sizing.caps_host_work_ms
@@ -101,10 +101,10 @@ def _caps_reference(history: History, times: RunTimes) -> _Reference | None:
     else:
         work_ms = _median_work_ms(history, times.steady_period_s)
         origin = "when the caps were set"
-    return _Reference(work_ms, origin) if work_ms else None
+    return _ReferenceSpeed(work_ms, origin) if work_ms else None
 
 
-def _slowdown_reference(history: History, times: RunTimes) -> _Reference | None:
+def _slowdown_reference(history: History, times: RunTimes) -> _ReferenceSpeed | None:
     """Let a run with its own caps slow down as much as its control did in the flood."""
     reference = _caps_reference(history, times)
     control_slowdown = history.sizing.control_flood_slowdown
@@ -112,7 +112,7 @@ def _slowdown_reference(history: History, times: RunTimes) -> _Reference | None:
         return reference
 
     origin = "expected from the flood of the run that it is compared with"
-    return _Reference(reference.work_ms * control_slowdown, origin)
+    return _ReferenceSpeed(reference.work_ms * control_slowdown, origin)
 
 
 def _change_if_large(factor: float, comparison: str) -> SpeedChange | None:

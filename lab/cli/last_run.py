@@ -18,7 +18,7 @@ SEARCHED_LEVELS = 2
 """A sweep and scripts/reproduce keep their runs on a second level of folders."""
 
 
-class _Candidate(NamedTuple):
+class _DatedResult(NamedTuple):
     """Describes a stored result. Candidates compare by the time of their last write."""
 
     written_at_s: float
@@ -53,12 +53,12 @@ def last_run_folder(kinds: Sequence[type[StoredResult]]) -> Path:
     return folder
 
 
-def _find_results(parent: Path, levels: int) -> Iterator[_Candidate]:
+def _find_results(parent: Path, levels: int) -> Iterator[_DatedResult]:
     """Yield the results up to `levels` folders below `parent`, and skip unreadable folders."""
     for folder in parent.glob("*/"):
         with suppress(OSError, LabError):
             kind = kind_of(folder)
             if main_file := find_stored(folder / kind.main_file):
-                yield _Candidate(main_file.stat().st_mtime, folder, kind)
+                yield _DatedResult(main_file.stat().st_mtime, folder, kind)
             elif levels > 1:
                 yield from _find_results(folder, levels - 1)

@@ -59,7 +59,7 @@ class ImageCheck:
 
 
 @dataclass(frozen=True, slots=True)
-class _Source:
+class _ImageSource:
     """Says where an image comes from.
 
     Args:
@@ -93,7 +93,7 @@ class ImageChecker:
 
     def __init__(self, *, dry_run: bool = False) -> None:
         self._dry_run = dry_run
-        self._sources: dict[str, _Source] = {}
+        self._sources: dict[str, _ImageSource] = {}
 
     def check(self, images: Collection[str], components: Collection[str] = ()) -> ImageCheck:
         """Check the images of one deployment, whose config needs these `lab.images.components`.
@@ -119,7 +119,7 @@ class ImageChecker:
     def _choose_new_sources(self, images: Collection[str]) -> None:
         has_engine = ping(address().unencrypted_host) in ("answers", "silent")
 
-        def choose(image: str) -> _Source:
+        def choose(image: str) -> _ImageSource:
             tag = with_default_tag(image)
             return _choose_source(tag, has_engine=has_engine, dry_run=self._dry_run)
 
@@ -160,16 +160,16 @@ def _pull_if_missing(progress: Progress, tag: str) -> None:
             pull.pull_as(source.name, tag)
 
 
-def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _Source:
+def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _ImageSource:
     """Decide where an image comes from, and refuse one that is missing and has no stand-in."""
     timeout_s = _lookup_timeout_s(dry_run=dry_run)
 
     if lab_image := _find_lab_image(image):
         is_built = _will_be_built(lab_image, timeout_s, has_engine=has_engine)
-        return _Source("lab", lab_image.tag, lab_build=lab_image if is_built else None)
+        return _ImageSource("lab", lab_image.tag, lab_build=lab_image if is_built else None)
 
     location = _locate(image, timeout_s, has_engine=has_engine)
-    if isinstance(location, _Source):
+    if isinstance(location, _ImageSource):
         return location
 
     outcome = location.answer.outcome
@@ -200,26 +200,26 @@ def _lookup_timeout_s(*, dry_run: bool) -> float:
     return registry_timeout_s()
 
 
-def _unchecked(image: str, reason: str) -> _Source:
-    return _Source("unchecked", image, f"The image {image} is unchecked, because {reason}")
+def _unchecked(image: str, reason: str) -> _ImageSource:
+    return _ImageSource("unchecked", image, f"The image {image} is unchecked, because {reason}")
 
 
 def _replace_image(
     image: str, stand_in: Image, answer: registries.Answer, *, is_built: bool
-) -> _Source:
+) -> _ImageSource:
     why = "its registry does not answer" if answer.outcome == "no answer" else answer.cause
     if not is_built:
         note = f"The image {image} is replaced by {stand_in.pulled_from}, because {why}."
-        return _Source("stand-in", stand_in.tag, note)
+        return _ImageSource("stand-in", stand_in.tag, note)
 
     build = f"the lab's own build of {stand_in.part} {stand_in.version}"
     note = f"The image {image} is replaced by {build}, because {why}."
     if stand_in.part in _BUILD_DIFFERENCES:
         note += f" {_BUILD_DIFFERENCES[stand_in.part]}"
-    return _Source("stand-in", stand_in.tag, note, lab_build=stand_in)
+    return _ImageSource("stand-in", stand_in.tag, note, lab_build=stand_in)
 
 
-def _locate(image: str, timeout_s: float, *, has_engine: bool) -> _Source | _NotFound:
+def _locate(image: str, timeout_s: float, *, has_engine: bool) -> _ImageSource | _NotFound:
     """Look for an image in the engine, then in the mirror, and then in its own registry."""
     if has_engine:
         architecture = target.engine_architecture()
@@ -228,12 +228,12 @@ def _locate(image: str, timeout_s: float, *, has_engine: bool) -> _Source | _Not
         architecture = target.HOST_ARCH
         local_architecture = architecture if _is_in_stopped_engine(image) else None
     if local_architecture == architecture:
-        return _Source("engine", image)
+        return _ImageSource("engine", image)
 
     for name in pull.names_to_pull(image):
         answer = registries.look_up(name, architecture, timeout_s, through_engine=has_engine)
         if answer.outcome == "found":
-            return _Source("registry", name)
+            return _ImageSource("registry", name)
 
     # The last answer is that of the image's own registry.
     if local_architecture:
@@ -276,7 +276,7 @@ def _will_be_built(image: Image, timeout_s: float, *, has_engine: bool) -> bool:
     return answer.outcome != "found"
 
 
-def _require_components(image: str, source: _Source, components: Collection[str]) -> None:
+def _require_components(image: str, source: _ImageSource, components: Collection[str]) -> None:
     """Refuse a config that needs a component which the lab's own build lacks."""
     build = source.lab_build
     if build is None:

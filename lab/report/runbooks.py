@@ -44,7 +44,7 @@ Curve = Sequence[tuple[float, float]]
 
 
 @dataclass(frozen=True, slots=True)
-class _Chart:
+class _ChartDefinition:
     """Defines a chart. `summarize` reduces the values of one `BUCKET_S` to a point."""
 
     title: str
@@ -54,10 +54,14 @@ class _Chart:
 
 
 _CHARTS = (
-    _Chart("Failed requests", "share", lambda run: run.samples("requests_failed_ratio"), fmean),
-    _Chart("Running pods", "pods", lambda run: run.samples("pods_running", "lab")),
-    _Chart("Nodes NotReady", "nodes", lambda run: run.samples("nodes_not_ready", "cluster")),
-    _Chart(
+    _ChartDefinition(
+        "Failed requests", "share", lambda run: run.samples("requests_failed_ratio"), fmean
+    ),
+    _ChartDefinition("Running pods", "pods", lambda run: run.samples("pods_running", "lab")),
+    _ChartDefinition(
+        "Nodes NotReady", "nodes", lambda run: run.samples("nodes_not_ready", "cluster")
+    ),
+    _ChartDefinition(
         title="Median read at Consul's servers",
         unit="answer ms",
         read=lambda run: latencies_ms(run, "consul_read_ms"),
@@ -123,7 +127,7 @@ def summarize_for_comparison(
     )
 
 
-def _build_curve(chart: _Chart, history: History, recovery: Recovery) -> Curve:
+def _build_curve(chart: _ChartDefinition, history: History, recovery: Recovery) -> Curve:
     values_by_bucket = defaultdict(list)
     for at_s, value in timed_values(chart.read(history)):
         since_s = at_s - recovery.counted_from_s
@@ -295,7 +299,9 @@ def _lay_out_lane(run: RunbookRun, axis: _Axis) -> dict[str, Any]:
     }
 
 
-def _lay_out_chart(chart: _Chart, runs: Sequence[RunbookRun], axis: _Axis) -> dict[str, Any]:
+def _lay_out_chart(
+    chart: _ChartDefinition, runs: Sequence[RunbookRun], axis: _Axis
+) -> dict[str, Any]:
     """Return a chart with a line for each run, as SVG points in a box of 100 by 100."""
     values = []
     for run in runs:

@@ -37,7 +37,7 @@ CHANGE_TIMEOUT_S = 60.0
 
 
 @dataclass(slots=True, eq=False)
-class _OpenFault:
+class _FaultQueue:
     """Holds the queue of one open fault. Only the run's thread writes its fields."""
 
     injection: Injection
@@ -72,7 +72,7 @@ class FaultInjector:
     watchdog: Watchdog
     shield: Callable[[], AbstractContextManager[None]] = nullcontext
 
-    _open_faults: dict[int, _OpenFault] = field(init=False, default_factory=dict)
+    _open_faults: dict[int, _FaultQueue] = field(init=False, default_factory=dict)
     _ever_injected: list[Injection] = field(init=False, default_factory=list)
     _is_run_ending: bool = field(init=False, default=False)
 
@@ -119,7 +119,7 @@ class FaultInjector:
 
     def _open_in_ledger(
         self, number: int, fault: Action, heal_by_s: float, cause: int
-    ) -> _OpenFault:
+    ) -> _FaultQueue:
         self.watchdog.ensure_ready()
 
         entry_id = f"{self.run_name}/{number}"
@@ -137,7 +137,7 @@ class FaultInjector:
             ledger=self.ledger,
             recorder=self.recorder,
         )
-        self._open_faults[number] = _OpenFault(injection)
+        self._open_faults[number] = _FaultQueue(injection)
         self.watchdog.ledger_changed()
         return self._open_faults[number]
 
@@ -149,7 +149,10 @@ class FaultInjector:
     # Changes in the background
 
     def _queue_change(
-        self, open_fault: _OpenFault, change: Callable[[], None], after: Sequence[Future[None]] = ()
+        self,
+        open_fault: _FaultQueue,
+        change: Callable[[], None],
+        after: Sequence[Future[None]] = (),
     ) -> None:
         """Make a change once the fault's earlier changes and those in `after` have succeeded."""
         earlier_changes = [*open_fault.changes, *after]
@@ -261,7 +264,7 @@ class FaultInjector:
                     failures.append(failure)
         return failures
 
-    def _undo_or_abandon(self, open_fault: _OpenFault) -> HealFailure | None:
+    def _undo_or_abandon(self, open_fault: _FaultQueue) -> HealFailure | None:
         injection = open_fault.injection
 
         # Only a background change holds the lock. It hangs, since `heal_all` has waited for it.
@@ -285,7 +288,7 @@ class FaultInjector:
         self.watchdog.ledger_changed()
 
 
-def _await_idle_fault(faults: Sequence[_OpenFault]) -> _OpenFault:
+def _await_idle_fault(faults: Sequence[_FaultQueue]) -> _FaultQueue:
     """Wait until a fault has no change under way, and return it. On time-out, return the first."""
     if not any(fault.are_changes_done for fault in faults):
         last_changes = [fault.changes[-1] for fault in faults]

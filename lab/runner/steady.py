@@ -32,15 +32,15 @@ QUERIES_AGE_S_MAX = 30.0
 _SAMPLES_KEPT_PER_SOURCE = 600
 
 
-class _Source(NamedTuple):
+class _MeasuredSeries(NamedTuple):
     series: str  # what is measured
     target: str  # where it is measured
 
 
-_NODES_NOT_READY = _Source("nodes_not_ready", "cluster")
-_PODS_RUNNING = _Source("pods_running", "lab")
-_CONSUL_READS = _Source("consul_read_ms", "servers")
-_OPEN_QUERIES = _Source("consul_open_queries", "servers")
+_NODES_NOT_READY = _MeasuredSeries("nodes_not_ready", "cluster")
+_PODS_RUNNING = _MeasuredSeries("pods_running", "lab")
+_CONSUL_READS = _MeasuredSeries("consul_read_ms", "servers")
+_OPEN_QUERIES = _MeasuredSeries("consul_open_queries", "servers")
 
 
 class SteadyStateCheck:
@@ -62,7 +62,7 @@ class SteadyStateCheck:
         # The probes' threads add the samples, and the runner's thread reads them.
         self._lock = threading.Lock()
         sources = (_NODES_NOT_READY, _PODS_RUNNING, _CONSUL_READS, _OPEN_QUERIES)
-        self._samples: dict[_Source, deque[Event]] = {
+        self._samples: dict[_MeasuredSeries, deque[Event]] = {
             source: deque(maxlen=_SAMPLES_KEPT_PER_SOURCE) for source in sources
         }
 
@@ -71,7 +71,7 @@ class SteadyStateCheck:
         if event.kind != "sample":
             return
 
-        source = _Source(event["series"], event["target"])
+        source = _MeasuredSeries(event["series"], event["target"])
         if source in self._samples:
             with self._lock:
                 self._samples[source].append(event)
@@ -108,7 +108,7 @@ class SteadyStateCheck:
         return Aborted("reach a steady state before the fault", cause, advice)
 
     def _value_violation(
-        self, source: _Source, wanted: int, now_s: float, age_s_max: float
+        self, source: _MeasuredSeries, wanted: int, now_s: float, age_s_max: float
     ) -> str | None:
         name = f"{source.series}[{source.target}]"
         values = self._recent_values(source, now_s, age_s_max)
@@ -137,7 +137,9 @@ class SteadyStateCheck:
             )
         return None
 
-    def _recent_values(self, source: _Source, now_s: float, age_s_max: float) -> list[float]:
+    def _recent_values(
+        self, source: _MeasuredSeries, now_s: float, age_s_max: float
+    ) -> list[float]:
         """Return the values of the samples up to this age, oldest first, without missing ones."""
         with self._lock:
             samples = self._samples[source]

@@ -63,7 +63,7 @@ Tally = Counter[str]
 """A tally has the counts of `_run_anomaly`, summed over several runs."""
 
 
-class _Measure(NamedTuple):
+class _PaperColumn(NamedTuple):
     """Describes one column of the paper's tables."""
 
     title: str
@@ -74,17 +74,17 @@ class _Measure(NamedTuple):
 
 COMPARED_VARIANTS = ("LHA-Probe", "LHA-Suspicion", "Buddy System", "Lifeguard")
 _MEASURES = (
-    _Measure(
+    _PaperColumn(
         "false positives", "false_positives", row_within_factor, (0.6772, 0.03, 0.9408, 0.0153)
     ),
-    _Measure(
+    _PaperColumn(
         "false positives at healthy members",
         "false_positives_at_healthy",
         row_within_factor,
         (0.3288, 0.0671, 0.4457, 0.0189),
     ),
-    _Measure("messages", "packets", row_within_share, (0.9846, 1.1131, 1.0007, 1.1059)),
-    _Measure("bytes", "bytes", row_within_share, (0.9003, 1.0652, 0.9901, 0.9797)),
+    _PaperColumn("messages", "packets", row_within_share, (0.9846, 1.1131, 1.0007, 1.1059)),
+    _PaperColumn("bytes", "bytes", row_within_share, (0.9003, 1.0652, 0.9901, 0.9797)),
 )
 """The ratios to SWIM are copied from the paper's tables of false positives and of message load."""
 

@@ -28,7 +28,7 @@ class Unschedulable:
 
 
 @dataclass(frozen=True, slots=True)
-class _Workload:
+class _PlacedWorkload:
     """Holds a pod or controller, the nodes that may run its pods, and the requests of one pod."""
 
     item: Object
@@ -113,16 +113,16 @@ def first_unschedulable(
     return None
 
 
-def _find_workloads(objects: Sequence[Object], nodes: Sequence[Object]) -> list[_Workload]:
+def _find_workloads(objects: Sequence[Object], nodes: Sequence[Object]) -> list[_PlacedWorkload]:
     workloads = []
     for item in objects:
         pod = pod_template(item)
         if pod:
-            workloads.append(_Workload(item, _eligible_nodes(pod, nodes), pod_requests(pod)))
+            workloads.append(_PlacedWorkload(item, _eligible_nodes(pod, nodes), pod_requests(pod)))
     return workloads
 
 
-def _placement_order(workload: _Workload) -> tuple[bool, int, int]:
+def _placement_order(workload: _PlacedWorkload) -> tuple[bool, int, int]:
     return not workload.is_daemon_set, -workload.requests["cpu"], -workload.requests["memory"]
 
 

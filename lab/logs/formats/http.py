@@ -97,7 +97,7 @@ class HttpOutput:
 _Builder = Callable[[], HttpOutput | None]
 
 
-class _Login(NamedTuple):
+class _LoginHeader(NamedTuple):
     """A header with which an output logs in. `is_known` is false if it is computed at run time."""
 
     header: str
@@ -233,7 +233,7 @@ def _read_login(reader: Reader, output: HttpOutput, url: Url) -> Header | None:
     return login.header, login.value
 
 
-def _token_logins(reader: Reader, output: HttpOutput) -> list[_Login]:
+def _token_logins(reader: Reader, output: HttpOutput) -> list[_LoginHeader]:
     """Return the headers with a token or a key, and record these as secrets."""
     headers = []
     for name, raw in output.headers:
@@ -245,10 +245,12 @@ def _token_logins(reader: Reader, output: HttpOutput) -> list[_Login]:
 
     for _, value in headers:
         record_secrets(reader, value.rpartition(" ")[2])  # This leaves out a scheme such as Bearer.
-    return [_Login(name, value, is_known=not _COMPUTED.search(value)) for name, value in headers]
+    return [
+        _LoginHeader(name, value, is_known=not _COMPUTED.search(value)) for name, value in headers
+    ]
 
 
-def _basic_logins(reader: Reader, output: HttpOutput, url: Url) -> list[_Login]:
+def _basic_logins(reader: Reader, output: HttpOutput, url: Url) -> list[_LoginHeader]:
     """Return a header for the user in the URL and for the configured one, and record secrets."""
     configured_user = reader.value(output.user, role="user")
     configured_password = reader.value(output.password, role="password")
@@ -259,7 +261,9 @@ def _basic_logins(reader: Reader, output: HttpOutput, url: Url) -> list[_Login]:
             credentials = f"{user}:{password}"
             record_secrets(reader, password or user, in_base64(credentials))
             is_known = bool(password) and not _COMPUTED.search(credentials)
-            logins.append(_Login("Authorization", f"Basic {in_base64(credentials)}", is_known))
+            logins.append(
+                _LoginHeader("Authorization", f"Basic {in_base64(credentials)}", is_known)
+            )
     return logins
 
 

@@ -38,7 +38,7 @@ _ALLOY_ENV_CALL = re.compile(r'(?:" ?\+ ?)?\b(?:sys\.)?env\("(\w+)"\)(?: ?\+ ?")
 """This matches `env("A")` and `sys.env("A")`, with the `" + ` that joins them to a string."""
 
 
-class _Destination(NamedTuple):
+class _DestinationUrl(NamedTuple):
     text: Text
     url: Url
     kind: OutputKind
@@ -175,7 +175,7 @@ def _expanded_lines(container: Container, variables: ContainerVariables) -> Iter
 def _add_urls_in(lines: Sequence[Text], reader: Reader) -> None:
     """Add the first well-known URL for each server in the lines."""
     warnings = reader.settings.warnings
-    by_server: dict[tuple[str, int | None, bool | None], _Destination] = {}
+    by_server: dict[tuple[str, int | None, bool | None], _DestinationUrl] = {}
     for destination in _well_known_urls(lines):
         text, url, kind = destination
         served = by_server.setdefault((url.host, url.port, url.tls), destination)
@@ -194,7 +194,7 @@ def _add_urls_in(lines: Sequence[Text], reader: Reader) -> None:
         )
 
 
-def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
+def _well_known_urls(lines: Sequence[Text]) -> Iterator[_DestinationUrl]:
     """Yield the URLs whose kind of server is known. The most specific sign decides.
 
     That is a path such as /loki/api/v1/push, then a block such as `loki.write` around the URL, and
@@ -207,10 +207,10 @@ def _well_known_urls(lines: Sequence[Text]) -> Iterator[_Destination]:
             except Refused:  # This also skips the addresses on which the program listens.
                 continue
             if kind := kind_of_path(url.path) or kind_of_block or url.kind:
-                yield _Destination(text, url, kind)
+                yield _DestinationUrl(text, url, kind)
 
 
-def _add_destination_option(reader: Reader, option: str, lines: Sequence[Text]) -> _Destination:
+def _add_destination_option(reader: Reader, option: str, lines: Sequence[Text]) -> _DestinationUrl:
     destination = _parse_option(option)
     text, url, kind = destination
     if kind == "kafka":
@@ -228,7 +228,7 @@ def _add_destination_option(reader: Reader, option: str, lines: Sequence[Text]) 
     return destination
 
 
-def _parse_option(option: str) -> _Destination:
+def _parse_option(option: str) -> _DestinationUrl:
     """Parse `KIND=URL`, or a URL whose path or port tells its kind."""
     kinds = ", ".join(KINDS)
     if named := re.fullmatch(r"(?s)\s*(?P<kind>[\w-]+)=(?P<url>.*)", option):
@@ -236,7 +236,7 @@ def _parse_option(option: str) -> _Destination:
         kind = named["kind"].lower()
         if kind not in KINDS:
             raise mistake(text, "the kind before the equals sign is unknown", f"use one of {kinds}")
-        return _Destination(text, parse_url(text), cast("OutputKind", kind))
+        return _DestinationUrl(text, parse_url(text), cast("OutputKind", kind))
 
     text = Text(option, "--destination")
     url = parse_url(text)
@@ -246,10 +246,10 @@ def _parse_option(option: str) -> _Destination:
             f"neither the path nor the port of the URL with the host {url.host} tells its protocol",
             f"write KIND=URL with one of {kinds}, such as {OPTION_EXAMPLE}",
         )
-    return _Destination(text, url, url.kind)
+    return _DestinationUrl(text, url, url.kind)
 
 
-def _add_http_output(reader: Reader, destination: _Destination, lines: Sequence[Text]) -> None:
+def _add_http_output(reader: Reader, destination: _DestinationUrl, lines: Sequence[Text]) -> None:
     text, url, kind = destination
 
     # `url` has the decoded login, but the config has it as it is written.
@@ -270,7 +270,7 @@ def _add_http_output(reader: Reader, destination: _Destination, lines: Sequence[
     http.add_http_output(reader, Text(kind, text.where), {"host": host_and_port}, lambda: output)
 
 
-def _uses_tls(destination: _Destination, lines: Sequence[Text]) -> bool:
+def _uses_tls(destination: _DestinationUrl, lines: Sequence[Text]) -> bool:
     """Tell by the URL's scheme. Without one, only gRPC uses TLS, unless the config turns it off."""
     if destination.url.tls is not None:
         return destination.url.tls

@@ -36,7 +36,7 @@ class _Rank(NamedTuple):
     refers_to_config: bool  # A sidecar may mount the config without naming it in its spec.
 
 
-class _Candidate(NamedTuple):
+class _RankedContainer(NamedTuple):
     container: Container
     config_format: Format
     rank: _Rank
@@ -124,7 +124,7 @@ def _most_telling_error(
     return operator_error(draft) or (errors[0] if errors else no_shipper_error(draft))
 
 
-def _candidates(draft: Draft, source: ShipperInput) -> list[_Candidate]:
+def _candidates(draft: Draft, source: ShipperInput) -> list[_RankedContainer]:
     """Return the containers that may run a program in `FORMATS`, beginning with the likeliest."""
     if programs.is_other_program(source.program):
         return []
@@ -136,7 +136,7 @@ def _candidates(draft: Draft, source: ShipperInput) -> list[_Candidate]:
     return sorted(filter(None, candidates), key=lambda candidate: candidate.rank, reverse=True)
 
 
-def _as_candidate(container: Container, option_format: Format | None) -> _Candidate | None:
+def _as_candidate(container: Container, option_format: Format | None) -> _RankedContainer | None:
     """Tell the program by the user's option, the image or command, or else a mounted config."""
     image = container.spec["image"]
     image_and_command = " ".join([image.rpartition("/")[2], *container.spec.get("command", ())[:1]])
@@ -161,7 +161,7 @@ def _as_candidate(container: Container, option_format: Format | None) -> _Candid
         is_named_like_program=config_format in formats_by_name,
         refers_to_config=any(file.path in str(container.spec) for file in configs),
     )
-    return _Candidate(container, config_format, rank)
+    return _RankedContainer(container, config_format, rank)
 
 
 def _shares_config_of_a_shipper(container: Container) -> bool:

@@ -75,7 +75,7 @@ class _SourceLine(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
-class _Overlay:
+class _OverlaidLines:
     """Collects the same line from each run."""
 
     panel: Panel
@@ -149,10 +149,10 @@ def _backlog_scale_bytes(verdict: Verdict) -> float:
 
 def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, Legend]]:
     """Return a chart for each line of a run's report, with that line from both runs."""
-    overlays: dict[tuple[str, str], _Overlay] = {}
+    overlays: dict[tuple[str, str], _OverlaidLines] = {}
     for run, tone in zip(sides, RUN_COLOURS, strict=True):
         for key, (panel, points) in _lines_to_compare(run).items():
-            overlay = overlays.setdefault(key, _Overlay(panel))
+            overlay = overlays.setdefault(key, _OverlaidLines(panel))
             shifted = [Sample(point.at_s - run.origin_s, point.value) for point in points]
             overlay.lines.append(ChartLine(run.label, tone, shifted))
             overlay.legend.append(legend_row(ChartLine(run.label, tone, points), panel, run.times))

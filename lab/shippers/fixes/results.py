@@ -21,11 +21,11 @@ EXIT_CODES: dict[FixOutcome, int] = {
 }
 
 
-class _Stored(BaseModel):
+class _FixRecord(BaseModel):
     model_config = ConfigDict(frozen=True, allow_inf_nan=False)
 
 
-class Pair(_Stored):
+class Pair(_FixRecord):
     """Compares two deployments in one scenario. They ran side by side, and differ in one fix.
 
     Args:
@@ -47,7 +47,7 @@ class Pair(_Stored):
     test: str = ""
 
 
-class TriedFix(_Stored):
+class TriedFix(_FixRecord):
     """Describes a `Fix` that the lab has considered, and what became of it.
 
     Args:
@@ -74,7 +74,7 @@ class TriedFix(_Stored):
     worse: tuple[str, ...] = ()
 
 
-class FixResult(_Stored):
+class FixResult(_FixRecord):
     """Holds the result of `lab shipper fix`. It has no secret.
 
     Args:

@@ -45,7 +45,7 @@ class TableRow(NamedTuple):
     cells: list[TableCell]
 
 
-class _Chart(NamedTuple):
+class _ScenarioChart(NamedTuple):
     """Holds a scenario's chart. Its `marks` label the faults on the time axis."""
 
     panel: Panel
@@ -105,7 +105,7 @@ def _begun_scenarios(test: ShipperTest) -> list[PlannedScenario]:
     return [scenario for scenario in test.plan.scenarios if scenario.name in test.lines]
 
 
-def _script_data(charts: Sequence[_Chart], axis: TimeAxis) -> dict[str, Any]:
+def _script_data(charts: Sequence[_ScenarioChart], axis: TimeAxis) -> dict[str, Any]:
     """Return the JSON from which the page's script draws the charts."""
     drawing = chart_data(axis, TIME_AXIS_LABEL, shaded=[], charts=[chart.panel for chart in charts])
     for chart, drawn_panel in zip(charts, drawing["panels"], strict=True):
@@ -139,7 +139,7 @@ def _round_spans(test: ShipperTest, axis: TimeAxis) -> list[dict[str, Any]]:
     ]
 
 
-def _chart(test: ShipperTest, scenario: PlannedScenario, axis: TimeAxis) -> _Chart:
+def _chart(test: ShipperTest, scenario: PlannedScenario, axis: TimeAxis) -> _ScenarioChart:
     samples = test.lines[scenario.name]
 
     series = []
@@ -152,7 +152,7 @@ def _chart(test: ShipperTest, scenario: PlannedScenario, axis: TimeAxis) -> _Cha
     note = f"{scenario.title}." if scenario.title else ""
     panel = Panel(_panel_id(test, scenario), scenario.name, unit="lines", lines=series, note=note)
     legend = [_legend_row(line) for line in series]
-    return _Chart(panel, legend, _chart_marks(test, scenario.name, axis))
+    return _ScenarioChart(panel, legend, _chart_marks(test, scenario.name, axis))
 
 
 def _panel_id(test: ShipperTest, scenario: PlannedScenario) -> str:

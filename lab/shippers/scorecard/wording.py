@@ -40,7 +40,7 @@ _HARMS = {
 _LIMIT_VERBS = {"failed": "exceeded its limit on", "unknown": "has no figure for its limit on"}
 
 
-class _Problem(StrEnum):
+class _ProblemKind(StrEnum):
     LOSS = "lost lines"
     OTHER_FAILURE = "failed without a loss"
     UNKNOWN = "got no verdict"
@@ -64,7 +64,7 @@ def headline(card: Scorecard) -> str:
     counts = Counter(map(_problem_of, card.shippers))
     total = pluralize(len(card.shippers), "shipper")
     clauses: list[str] = []
-    for problem in _Problem:
+    for problem in _ProblemKind:
         if count := counts[problem]:  # Only the first clause names the total.
             clauses.append(f"{count} {problem}" if clauses else f"{count} of {total} {problem}")
 
@@ -72,12 +72,12 @@ def headline(card: Scorecard) -> str:
     return " ".join([f"{sentence}.", *card.reasons])
 
 
-def _problem_of(shipper: ShipperVerdict) -> _Problem | None:
+def _problem_of(shipper: ShipperVerdict) -> _ProblemKind | None:
     if any(verdict.is_loss for verdict in shipper.scenarios):
-        return _Problem.LOSS
+        return _ProblemKind.LOSS
     if shipper.outcome == "failed":
-        return _Problem.OTHER_FAILURE
-    return _Problem.UNKNOWN if shipper.outcome == "unknown" else None
+        return _ProblemKind.OTHER_FAILURE
+    return _ProblemKind.UNKNOWN if shipper.outcome == "unknown" else None
 
 
 def remarks(card: Scorecard) -> Iterator[str]:

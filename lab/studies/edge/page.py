@@ -84,7 +84,7 @@ class _Plot(NamedTuple):
     dots: list[_PlotDot]
 
 
-class _Section(NamedTuple):
+class _ArmSection(NamedTuple):
     arm: str
     answer: str
     hint: str | None
@@ -116,13 +116,13 @@ def render_edge_page(
     )
 
 
-def _arm_section(search: SearchResult) -> _Section:
+def _arm_section(search: SearchResult) -> _ArmSection:
     limit_edge = LimitEdge(search)
     labelled_attempts = [
         (f"{entry.attempt.name}, {search.field}={entry.value:g}", entry.attempt)
         for entry in search.attempts
     ]
-    return _Section(
+    return _ArmSection(
         arm=search.arm,
         answer=describe_result(search),
         hint=describe_hint(search),

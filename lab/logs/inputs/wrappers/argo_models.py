@@ -78,7 +78,7 @@ class _Destination(Fields):
     namespace: str = ""
 
 
-class _Spec(Fields):
+class _ApplicationSpec(Fields):
     destination: _Destination = _Destination()
     source: Source | None = None
     sources: list[Source] = []
@@ -88,7 +88,7 @@ class Application(Fields):
     """Holds an Application, which has either one `source` or a list of `sources`."""
 
     metadata: Metadata
-    spec: _Spec
+    spec: _ApplicationSpec
 
     @property
     def label(self) -> str:

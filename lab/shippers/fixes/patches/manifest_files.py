@@ -44,7 +44,7 @@ class _WrittenObject:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class _Candidate:
+class _CandidateFile:
     """Holds a file with one copy of a config or of the DaemonSet, and how to edit that copy."""
 
     file: Path
@@ -85,7 +85,7 @@ def edit_manifests(
 
 def _combinations(
     config: ShipperConfig, edits: Sequence[Edit], texts: dict[Path, str]
-) -> Iterator[Sequence[_Candidate]]:
+) -> Iterator[Sequence[_CandidateFile]]:
     """Yield each way to pick one copy of every config file, and of the DaemonSet, to be edited.
 
     All copies of the config are tried with the most likely DaemonSet before the next one is.
@@ -104,7 +104,7 @@ def _combinations(
         yield from itertools.product(*copies_by_config)
         return
     for daemon_set in _find_daemon_sets(config, objects):
-        pod = _Candidate(daemon_set.file, partial(_edit_pod, daemon_set, config, pod_edits))
+        pod = _CandidateFile(daemon_set.file, partial(_edit_pod, daemon_set, config, pod_edits))
         yield from itertools.product(*copies_by_config, [pod])
 
 
@@ -142,14 +142,16 @@ def _find_config(
     edit_text: Callable[[str], str],
     texts: dict[Path, str],
     objects: Sequence[_WrittenObject],
-) -> list[_Candidate]:
+) -> list[_CandidateFile]:
     """Find a config by its text, because a kustomization may have renamed its ConfigMap."""
     wanted = to_unix(config_file.text).strip()
 
     def is_config(text: Any) -> bool:
         return isinstance(text, str) and to_unix(text).strip() == wanted
 
-    candidates = [_Candidate(file, edit_text) for file, text in texts.items() if is_config(text)]
+    candidates = [
+        _CandidateFile(file, edit_text) for file, text in texts.items() if is_config(text)
+    ]
     for item in objects:
         field = text_field(str(item.content.get("kind")))
         for key, text in section(item.content, field).items():
@@ -163,7 +165,7 @@ def _find_config(
 
 def _embedded_candidate(
     item: _WrittenObject, keys: KeyPath, edit_text: Callable[[str], str]
-) -> _Candidate:
+) -> _CandidateFile:
     """Locate a config that is a string in an object, such as at `("data", "fluent-bit.conf")`."""
     path = item.path + keys
 
@@ -171,7 +173,7 @@ def _embedded_candidate(
         old_config = value_at(parse_yaml(manifest, item.document), path)
         return edit_yaml(manifest, "set", path, edit_text(old_config), document=item.document)
 
-    return _Candidate(item.file, rewrite)
+    return _CandidateFile(item.file, rewrite)
 
 
 def _find_daemon_sets(

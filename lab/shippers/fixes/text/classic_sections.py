@@ -68,7 +68,7 @@ class Section:
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class _Statement:
+class _ConfigLine:
     """Holds a line that Fluent Bit will read, and the number of template blocks around it."""
 
     line_index: int
@@ -150,7 +150,7 @@ def merged_settings(sections: list[Section]) -> dict[str, Any]:
     return merged
 
 
-def _statements(lines: list[str]) -> Iterator[_Statement]:
+def _statements(lines: list[str]) -> Iterator[_ConfigLine]:
     """Yield each line that is not empty, not a comment, and not a template's *action*.
 
     An action is a `{{ ... }}`, which may span lines. A line that starts with one is skipped as a
@@ -163,7 +163,7 @@ def _statements(lines: list[str]) -> Iterator[_Statement]:
         if is_inside_action or content.startswith("{{"):
             is_inside_action = _leaves_action_open(line)
         elif content and not content.startswith("#"):
-            yield _Statement(index, depth, line)
+            yield _ConfigLine(index, depth, line)
 
         depth += block_depth_change(line)
 
