@@ -27,7 +27,7 @@ few seconds of its start."""
 
 
 def no_effect(run: MeasuredRun) -> Iterator[Finding]:
-    """A fault or a remedy had no measured effect.
+    """A fault or a remedy had no effect, or its effect could not be measured.
 
     It could explain quiet results, or failures after the remedy.
     """
