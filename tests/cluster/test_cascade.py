@@ -119,8 +119,8 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     weights = samples_after_steady(history.samples("pods_cpu_weight"), times)
     assert has_enough_samples(weights)
     assert series_percentile(weights, 0.5) == pytest.approx(CASCADE_WEIGHTS[PODS_SLICE], rel=0.01)
-    assert not history.events_of("cpu_weight")
-    assert not history.events_of("cpu_setting")
+    assert list(history.events_of("cpu_weight")) == []
+    assert list(history.events_of("cpu_setting")) == []
 
 
 def test_the_cascade_leaves_a_usable_lab(cascade):
