@@ -45,7 +45,7 @@ class PlannedTest:
         """Return a new search for `--explore`, or None without that option."""
         if not self.request.explore_minutes:
             return None
-        return Search(self.request.seed, app_node_count(), self.selection.accepted)
+        return self.selection.new_search(app_node_count())
 
     def stored_plan(self) -> Plan:
         """Return the first event of the history, which has no secret."""

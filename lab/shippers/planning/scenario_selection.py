@@ -14,6 +14,7 @@ from lab.logs.deployment import Deployment
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_file import is_scenario_file, read_scenario_file
 from lab.shippers.scenarios.scenario import Scenario
+from lab.shippers.scenarios.search import Search
 from lab.shippers.scenarios.table import CONTROL, SCENARIOS, find_scenarios, scenarios_of
 
 
@@ -57,6 +58,11 @@ class ScenarioSelection:
     def untried(self, deployments: Sequence[Deployment]) -> list[Scenario]:
         unselected = [scenario for scenario in SCENARIOS if scenario not in self.scenarios]
         return [scenario for scenario in unselected if _applies(scenario, deployments)]
+
+    def new_search(self, nodes: int) -> Search:
+        """Return a search for `--explore`, to run after these scenarios."""
+        names = [scenario.name for scenario in self.scenarios]
+        return Search(self.request.seed, nodes, self.accepted, taken_names=names)
 
     def _require_any(self, applicable: Sequence[Scenario], deployment: Deployment) -> None:
         """Refuse a test that would run nothing. The error takes `deployment` as its example."""

@@ -7,6 +7,7 @@ The search has three stages, in each of which a *round* runs one sequence on eac
 3. When no part or no time is left, it repeats that on all nodes, to show how often the loss occurs.
 """
 
+import re
 from collections.abc import Collection, Mapping, Sequence
 from itertools import combinations
 from typing import TypeVar
@@ -46,7 +47,6 @@ ROUND_OVERHEAD_S = 45.0
 LENGTHS = range(2, 5)
 """A random sequence has this many steps, apart from those of an outage."""
 PAUSES_S = range(2, 11)
-SHORTEST_NAME = "shortest-loss"
 
 _Option = TypeVar("_Option")
 _Part = tuple[int, ...]
@@ -56,7 +56,7 @@ _Part = tuple[int, ...]
 class _Shrinker:
     """Shortens a sequence of steps in which one shipper has lost lines."""
 
-    def __init__(self, steps: Sequence[Step], shipper: str) -> None:
+    def __init__(self, steps: Sequence[Step], shipper: str, taken_names: Collection[str]) -> None:
         self.shipper = shipper
         self.tried: dict[str, _Part] = {}
         self._steps = steps
@@ -64,13 +64,16 @@ class _Shrinker:
         self._harmless: list[_Part] = []
         self._longest_first = True
 
+        self._part_name = _free_name("shorter", taken_names)
+        self._shortest_name = _free_name("shortest-loss", taken_names)
+
     def shortest(self) -> Scenario:
-        return _scenario(SHORTEST_NAME, self._steps_of(self._shortest), on_all_nodes=True)
+        return _scenario(self._shortest_name, self._steps_of(self._shortest), on_all_nodes=True)
 
     def next_round(self, nodes: int, left_s: float) -> list[Scenario]:
         """Return shorter sequences to try, or [] if there are none or the time is too short."""
         numbered = enumerate(self._candidates()[:nodes], len(self.tried) + 1)
-        parts = {f"shorter-{number}": part for number, part in numbered}
+        parts = {f"{self._part_name}-{number}": part for number, part in numbered}
         scenarios = [_scenario(name, self._steps_of(part)) for name, part in parts.items()]
 
         final_round_s = _time_needed_s([self.shortest()])
@@ -112,14 +115,23 @@ class Search:
     Args:
         seed: decides the random sequences. The same seed and results give the same search.
         accepted: scenarios with accepted losses. The search avoids finding these again.
+        taken_names: the names of the test's other scenarios. Results are stored by name, so the
+            search gives its own scenarios other names.
     """
 
-    def __init__(self, seed: int, nodes: int, accepted: Sequence[Scenario] = ()) -> None:
+    def __init__(
+        self,
+        seed: int,
+        nodes: int,
+        accepted: Sequence[Scenario] = (),
+        taken_names: Collection[str] = (),
+    ) -> None:
         accepted_types = _accepted_step_types(accepted)
         self._step_types = [kind for kind in STEP_TYPES if kind not in accepted_types]
         self._seed = seed
         self._random = np.random.default_rng(seed)
         self._nodes = nodes
+        self._taken_names = taken_names
 
         self._drawn: dict[str, Scenario] = {}
         self._shrinker: _Shrinker | None = None  # The first loss starts it.
@@ -159,9 +171,10 @@ class Search:
         )
 
     def _random_round(self, left_s: float) -> list[Scenario]:
+        name = _free_name("random", self._taken_names)
         first = len(self._drawn) + 1
         numbers = range(first, first + self._nodes)
-        scenarios = [_scenario(f"random-{number}", self._draw_steps()) for number in numbers]
+        scenarios = [_scenario(f"{name}-{number}", self._draw_steps()) for number in numbers]
         if self._drawn and _time_needed_s(scenarios) > left_s:
             return []
 
@@ -190,13 +203,21 @@ class Search:
         if losing:
             shortest = min(losing, key=lambda scenario: (len(scenario.steps), scenario.duration_s))
             first_by_name = min(losers_by_scenario[shortest.name])
-            self._shrinker = _Shrinker(shortest.steps, shipper=first_by_name)
+            self._shrinker = _Shrinker(shortest.steps, first_by_name, self._taken_names)
 
 
 def _accepted_step_types(accepted: Sequence[Scenario]) -> set[type[Step]]:
     """Return the steps whose loss the user accepts on their own, and not only in an outage."""
     one_step = [scenario for scenario in accepted if len(scenario.steps) == 1]
     return {type(scenario.steps[0]) for scenario in one_step if not scenario.destination_frozen}
+
+
+def _free_name(name: str, taken_names: Collection[str]) -> str:
+    """Return the name, or `new-NAME` if it is taken, also as `NAME-3` or `NAME-node2`."""
+    with_any_suffix = re.compile(rf"{name}(?:-(?:node)?[0-9]+)*")
+    if any(with_any_suffix.fullmatch(taken) for taken in taken_names):
+        return _free_name(f"new-{name}", taken_names)
+    return name
 
 
 def _scenario(name: str, steps: Sequence[Step], *, on_all_nodes: bool = False) -> Scenario:

@@ -11,7 +11,6 @@ from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import select_scenarios
 from lab.shippers.results import Plan, PlannedShipper
 from lab.shippers.run.execute import ShipperTestRequest, execute_shipper_test
-from lab.shippers.scenarios.search import Search
 from lab.shippers.scenarios.table import arrange_rounds
 from lab.shippers.scorecard.stored import judge_folder
 from lab.shippers.scorecard.wording import short_result
@@ -81,7 +80,7 @@ class Lab:
             limits=asked.limits(),
             untried=[one.name for one in selection.untried(deployments)],
         )
-        search = Search(asked.seed, 5, selection.accepted) if asked.explore_minutes else None
+        search = selection.new_search(5) if asked.explore_minutes else None
         search_s = 60 * (asked.explore_minutes or 0)
         request = ShipperTestRequest(
             plan, rounds, asked.wait_s, folder / "run", folder / "state", search, search_s

@@ -228,6 +228,25 @@ def test_exploration_finds_a_loss_shortens_it_and_its_file_repeats_it(tmp_path, 
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize(
+    ("name", "nodes"),
+    [("shortest-loss", "all"), ("shortest-loss-node2", 1), ("random-1", 1), ("shorter-1", 1)],
+)
+def test_exploration_keeps_the_result_of_a_file_named_like_its_own_scenarios(tmp_path, name, nodes):
+    harmless = tmp_path / f"{name}.yaml"
+    harmless.write_text(f"nodes: {nodes}\nsteps: [write]\n")
+    habits = {"it": Habits(rereads_logs=True, retry_pause_s=10)}
+
+    judged = Lab(habits).run(tmp_path / "explore", str(harmless), explore_minutes=30, seed=1)
+
+    planned = judged.test.plan.scenarios
+    from_file = [scenario.name for scenario in planned if scenario.round == 1]
+    assert {verdicts(judged)[scenario].outcome for scenario in from_file} == {"passed"}
+    assert len({scenario.name for scenario in planned}) == len(planned)
+    assert judged.scorecard.exploration.shortest
+
+
+@pytest.mark.slow
 def test_exploration_of_a_sound_shipper_passes_within_its_time(tmp_path):
     judged = Lab({"it": Habits()}).run(tmp_path, explore_minutes=8)
     (remark,) = remarks(judged.scorecard)
