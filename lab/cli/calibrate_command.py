@@ -94,7 +94,9 @@ def _calibrate_machine(pods: int, requests_per_s: float) -> None:
     measured = calibration.calibrate(console)
     use = measured.use if is_usual_load else calibration.measure_use(console, load_settings)
 
-    corrections = Corrections(backlog_and_consul_values(measured)).describe(reference_experiment())
+    cascade = reference_experiment()
+    values = backlog_and_consul_values(measured, cascade.workload.drain_s)
+    corrections = Corrections(values).describe(cascade)
     console.text(
         f"An app node uses {use.app_cores:.3f} cores without faults, and the core node "
         f"{use.core_cores:.3f} ({pods} pods, {requests_per_s:.3g} requests/s)."

@@ -36,6 +36,7 @@ _SHIPPERS_ON_CONTAINERS = (Need.SHIPPERS, Need.CONTAINERS)
 _RUNTIME_ON_CONTAINERS = (Need.RUNTIME_PROBES, Need.CONTAINERS)
 _CAPPED_KIND_NODES = (Need.CAPS, Need.OWN_CLUSTER, Need.CONTAINERS)
 _CONSUL_ON_CONTAINERS = (Need.CONSUL, Need.CONTAINERS)
+_STAND_IN_ON_CONTAINERS = (Need.REST_OF_POOL, Need.OWN_CLUSTER, Need.CONTAINERS)
 _CONSUL_IN_ONE_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER)
 _CONSUL_IN_ONE_KIND_CLUSTER = (Need.CONSUL, Need.ONE_CLUSTER, Need.OWN_CLUSTER, Need.CONTAINERS)
 
@@ -348,7 +349,11 @@ _GOSSIP_SERIES = [
             "Members that returned after they were marked as failed, since the start of the run.",
             is_counter=True,
         ),
-        _series("gossip_phantoms", "Members marked as alive although their process has ended."),
+        _series(
+            "gossip_phantoms",
+            "Members that a Consul server lists as alive although they are gone; "
+            "a lower bound while members of the stand-in are alive.",
+        ),
         probes=["gossip"],
         needs=[Need.CONSUL],
     ),
@@ -378,6 +383,51 @@ _GOSSIP_SERIES = [
         targets="sum",
         probes=("handoff",),
         needs=(Need.CONSUL, Need.LOG_FILES, Need.CONTAINERS),
+    ),
+]
+
+_REST_OF_POOL_SERIES = [
+    *_group(
+        _series(
+            "stand_in_members_total",
+            "Members that the stand-in for the rest of the pool has announced.",
+            is_counter=True,
+        ),
+        _series("stand_in_members_alive", "Members of the stand-in that have not died yet."),
+        probes=["rest_of_pool"],
+        needs=[Need.REST_OF_POOL],
+    ),
+    *_group(
+        _series(
+            "stand_in_passed_on_total",
+            "Packets of real members that the stand-in has passed on.",
+            is_counter=True,
+        ),
+        _series(
+            "stand_in_unreadable_total",
+            "Packets that the stand-in could not read, and dropped.",
+            is_counter=True,
+        ),
+        _series("stand_in_cpu_cores", "CPU cores used by the stand-in."),
+        _series("stand_in_memory_bytes", "Peak memory of the stand-in."),
+        probes=["rest_of_pool"],
+        needs=_STAND_IN_ON_CONTAINERS,
+    ),
+    _series(
+        "gossip_deaths_dropped",
+        "Messages about a member's death that Consul's servers, or the agents of a node, dropped "
+        "because their hand-off queue was full.",
+        is_counter=True,
+        targets="sum",
+        probes=("dropped_deaths",),
+        needs=(Need.REST_OF_POOL,),
+    ),
+    _series(
+        "gossip_agent_phantoms",
+        "Members that a random agent lists as alive although they are gone; "
+        "a lower bound while members of the stand-in are alive.",
+        probes=("agent_phantoms",),
+        needs=_STAND_IN_ON_CONTAINERS,
     ),
 ]
 
@@ -529,6 +579,7 @@ _ALL_SERIES = [
     *_RUNTIME_SERIES,
     *_POD_SERIES,
     *_GOSSIP_SERIES,
+    *_REST_OF_POOL_SERIES,
     *_CONSUL_SERIES,
     *_VAULT_SERIES,
     *_BALANCER_SERIES,

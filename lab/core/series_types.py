@@ -36,6 +36,7 @@ class Need(StrEnum):
     SHIPPERS = "workload.logging, to measure the shippers from outside"
     QUOTA = "kafka.quota"
     CONSUL = "workload.consul_and_vault"
+    REST_OF_POOL = "rest_of_pool.members"
     RUNTIME_PROBES = "shape.runtime dockerd, or a shipper that reads stdout"
     LOG_FILES = "log files, which workload.shipper docker-fluentd does not write"
     CAPS = "shape.capped"

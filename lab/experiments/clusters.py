@@ -36,6 +36,7 @@ UNSUPPORTED_FIELDS = (
     "shape.runtime",
     "consul.version",
     "consul.encryption",
+    "rest_of_pool.members",
     "vault.storage",
     "neighbour.pods",
     "remedies",

@@ -53,6 +53,7 @@ def check_consistency(experiment: ExperimentFields, known_links: Collection[int]
     _check_remedies(experiment)
     _check_logging(experiment)
     _check_consul(experiment)
+    _check_rest_of_pool(experiment)
     _check_neighbour(experiment)
     _check_clusters(experiment)
     _check_limits(experiment)
@@ -149,6 +150,8 @@ def _fields_that_need_consul(experiment: ExperimentFields) -> Iterator[str]:
         yield "workload.through"
     if workload.watches:
         yield "workload.watches"
+    if experiment.rest_of_pool.members:
+        yield "rest_of_pool.members"
     if workload.agents_per_pod > 1:
         yield "workload.agents_per_pod"
     if experiment.neighbour.pods:
@@ -161,6 +164,21 @@ def _fields_that_need_consul(experiment: ExperimentFields) -> Iterator[str]:
     for index, fault in enumerate(experiment.faults):
         if fault.target in ("agents", "consul", "balancer"):
             yield f"faults.{index}.fault"
+
+
+def _check_rest_of_pool(experiment: ExperimentFields) -> None:
+    if not experiment.rest_of_pool.members:
+        return
+
+    if experiment.consul.encryption not in ("off", "on-without-verify"):
+        conflict = "consul.encryption, because the stand-in has no key"
+    elif experiment.workload.agents_per_pod > 1:
+        conflict = "workload.agents_per_pod, because the stand-in reaches one agent in each pod"
+    elif experiment.neighbour.shares_the_pool:
+        conflict = "neighbour.pool shared, whose probes would list all members of the stand-in"
+    else:
+        return
+    raise ValueError(f"rest_of_pool.members must be 0 with {conflict}")
 
 
 def _check_neighbour(experiment: ExperimentFields) -> None:

@@ -56,6 +56,14 @@ class Kubernetes(Strict):
         description="minimal lets any number of pods fit on a node; "
         "with honest, the scheduler sees it as full as its cap is",
     )
+    max_skew: Annotated[int, SIMULATED] = Field(
+        0,
+        ge=0,
+        le=110,
+        exclude_if=lambda skew: not skew,
+        description="a node takes at most this many pods more than the emptiest one, lost nodes "
+        "included, so replacements spread over the nodes; 0 for no limit",
+    )
 
     node_eviction_rate: Annotated[EvictionRate, _CONTROLLER_MANAGER_FLAG] = Field(
         5, description="lost nodes per second whose pods are evicted; Kubernetes' default is 0.1"
@@ -81,5 +89,5 @@ class Kubernetes(Strict):
     @property
     def eviction_flags(self) -> dict[str, float]:
         """Return the controller manager's flags, such as `{"node-eviction-rate": 5, ...}`."""
-        flags = self.model_dump(exclude={"evict_pods", "toleration_s", "cpu_requests"})
+        flags = self.model_dump(exclude={"evict_pods", "toleration_s", "cpu_requests", "max_skew"})
         return {name.replace("_", "-"): value for name, value in flags.items()}

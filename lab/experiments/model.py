@@ -26,6 +26,7 @@ from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.links import unmeasured_links
 from lab.experiments.neighbour import ExpectedState, Neighbour
+from lab.experiments.rest_of_pool import RestOfPool
 from lab.experiments.runbook import RunbookStep
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import (
@@ -36,7 +37,7 @@ from lab.experiments.shipper import (
     changed_shipper,
     with_compared,
 )
-from lab.experiments.time_lapse import TimeLapse, find_kafka_outage
+from lab.experiments.time_lapse import FLOOD_S, TimeLapse, find_kafka_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.effects import Effect
@@ -189,6 +190,14 @@ class Workload(Strict):
         exclude_if=lambda seconds: not seconds,
         description="the outage leaves the logs of this many seconds, which the pods write while "
         "Kafka is paused; 0 for real time, which --set outage_s also selects",
+    )
+    drain_s: Annotated[float, SIMULATED] = Field(
+        FLOOD_S,
+        ge=10,
+        le=3600,
+        exclude_if=lambda seconds: seconds == FLOOD_S,
+        description="the lab adapts backlog_s so that the sidecars need this long to ship it, "
+        "if nothing else takes their CPU",
     )
     through: Annotated[Literal["pods", "balancer"], SIMULATED] = Field(
         "pods",
@@ -411,6 +420,7 @@ class ExperimentFields(Strict):
     kubernetes: Kubernetes = Kubernetes()
     kafka: Kafka = Field(Kafka(), exclude_if=lambda kafka: not kafka.quota)
     consul: Consul = Consul()
+    rest_of_pool: RestOfPool = Field(RestOfPool(), exclude_if=lambda rest: rest == RestOfPool())
     vault: Vault = Vault()
     neighbour: Neighbour = Neighbour()
     clusters: Clusters = Clusters()
@@ -497,6 +507,7 @@ class ExperimentFields(Strict):
             Need.SHIPPERS: workload.logging,
             Need.QUOTA: self.kafka.quota,
             Need.CONSUL: workload.consul_and_vault,
+            Need.REST_OF_POOL: self.rest_of_pool.members > 0,
             Need.RUNTIME_PROBES: runtime != DEFAULT_RUNTIME or has_shipper_per_node,
             Need.LOG_FILES: runtime_for(runtime, workload.shipper).logs_to_files,
             Need.CAPS: self.shape.capped,

@@ -17,8 +17,8 @@ from lab.faults.pause_broker import PauseBroker
 from lab.faults.stop_broker import StopBroker
 
 FLOOD_S = 110.0
-"""The sizing chooses the backlog so that shipping it takes this long. Floods of 85 to 200 s give
-the whole chain."""
+"""By default, the sizing chooses the backlog so that shipping it takes this long. With blocking
+queries as the load on Consul, floods of 85 to 200 s give the whole chain."""
 
 REST_S = 18.0
 """The writing ends this long before Kafka returns, so that shippers with a disk queue finish

@@ -50,6 +50,12 @@ class StoredShape(LenientModel):
     node_grace_period_s: _Number = _default_from(Shape, "node_grace_period_s")
 
 
+class StoredRestOfPool(LenientModel):
+    """Says how many members the stand-in for the rest of the gossip pool may announce."""
+
+    members: int = 0
+
+
 class StoredVault(LenientModel):
     """Says where Vault keeps its data."""
 
@@ -109,6 +115,7 @@ class StoredExperiment(LenientModel):
 
     workload: StoredWorkload = StoredWorkload()
     shape: StoredShape = StoredShape()
+    rest_of_pool: StoredRestOfPool | None = Field(None, exclude_if=lambda rest: rest is None)
     vault: StoredVault = StoredVault()
     neighbour: StoredNeighbour | None = None
     clusters: StoredClusters = StoredClusters()

@@ -20,7 +20,6 @@ from lab.experiments.dependents import dependent_changes
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.experiments.locations import Location, parse_location
-from lab.experiments.time_lapse import FLOOD_S
 from lab.experiments.traits import calibration_key
 
 PODS_FIELD = "workload.pods"
@@ -97,7 +96,7 @@ class Corrections:
             change = f"the outage leaves the logs of {long_duration(values[BACKLOG_FIELD])}"
             if OUTAGE_FIELD in values:
                 change += f", and takes {values[OUTAGE_FIELD]:g} s"
-            yield f"{change}, for a flood of about {FLOOD_S:g} s"
+            yield f"{change}, for a flood of about {experiment.workload.drain_s:g} s"
 
 
 @functools.cache

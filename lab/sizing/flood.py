@@ -1,4 +1,4 @@
-"""Plans the backlog, so that the flood lasts `FLOOD_S` on any machine.
+"""Plans the backlog, so that shipping it takes `workload.drain_s` on any machine.
 
 The *backlog* is the logs that pile up while Kafka is paused, given in seconds of usual logging. The
 *flood* lasts from Kafka's return until the sidecars have shipped them. The sidecars need
@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from lab.experiments.experiment import Experiment
 from lab.experiments.model import BACKLOG_S_MAX
-from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
+from lab.experiments.time_lapse import shortest_pause_s
 from lab.history.sizing import CpuCaps
 from lab.sizing.corrections import BACKLOG_FIELD, OUTAGE_FIELD, reference_experiment
 from lab.sizing.measure import CpuUse
@@ -41,9 +41,11 @@ def plan_backlog(wanted_s: float) -> BacklogPlan:
     return BacklogPlan(backlog_s, pause_s=max(usual_pause_s, shortest_pause_s(backlog_s)))
 
 
-def backlog_for_cap(cap_cores: float, use: CpuUse, line_cpu_s: float) -> BacklogPlan:
-    """Return the backlog that the reference experiment ships in `FLOOD_S` under this cap."""
-    backlog_lines = FLOOD_S * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
+def backlog_for_cap(
+    cap_cores: float, use: CpuUse, line_cpu_s: float, drain_s: float
+) -> BacklogPlan:
+    """Return the backlog that the reference experiment ships in `drain_s` under this cap."""
+    backlog_lines = drain_s * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
 
     workload = reference_experiment().workload
     written_lines_per_s = workload.requests_per_s * workload.lines_per_request
@@ -59,7 +61,8 @@ def backlog_for_run(
     then planned for half of the cap.
     """
     requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
-    return backlog_for_cap(caps.app_cap_cores / requested_factor, use, line_cpu_s)
+    cap_cores = caps.app_cap_cores / requested_factor
+    return backlog_for_cap(cap_cores, use, line_cpu_s, requested.workload.drain_s)
 
 
 def planned_length_s(

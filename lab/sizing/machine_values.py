@@ -39,15 +39,15 @@ IDLE_LEADER_MULTIPLE = 1.5
 """Consul's idle leader uses this many times the mean use of all its servers."""
 
 
-def backlog_and_consul_values(calibration: Calibration) -> dict[str, float]:
-    """Return the backlog of `cascade`, the pause to write it, and the cap of Consul's servers.
+def backlog_and_consul_values(calibration: Calibration, drain_s: float) -> dict[str, float]:
+    """Return the backlog that `cascade` ships in `drain_s`, its pause, and Consul's cap.
 
     Other loads and shippers get the same values, because values of their own would cancel the
     change that they test.
     """
     use = calibration.use
     app_cap_cores = reference_experiment().shape.cap_multiple * use.app_cores
-    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s).by_field()
+    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s, drain_s).by_field()
 
     speedup = _machine_speedup(calibration)
     if speedup >= SPEEDUP_MIN:

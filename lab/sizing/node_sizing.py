@@ -130,7 +130,8 @@ class NodeSizing:
         use = self._warm_up(self._new_loop(wait, record_event))
         if self._mode is _Mode.CALIBRATED:
             calibration = self._calibrate(use, load, wait, steady_from)
-            self._correct_experiment(backlog_and_consul_values(calibration))
+            drain_s = self._requested.workload.drain_s
+            self._correct_experiment(backlog_and_consul_values(calibration, drain_s))
 
         # The pods get their high CPU weight only now. With it, a core that the warm-up or the
         # calibration saturates would starve the kubelets, and its nodes would be lost.

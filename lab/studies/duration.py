@@ -110,5 +110,6 @@ def _estimate_flood_s(experiment: Experiment) -> float:
     usual_backlog_s = reference_experiment().workload.backlog_s
     calibration = load_last_calibration()
     if calibration:
-        usual_backlog_s = backlog_and_consul_values(calibration)[BACKLOG_FIELD]
+        drain_s = reference_experiment().workload.drain_s
+        usual_backlog_s = backlog_and_consul_values(calibration, drain_s)[BACKLOG_FIELD]
     return FLOOD_S * backlog_s / usual_backlog_s

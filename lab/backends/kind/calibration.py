@@ -57,7 +57,7 @@ def starting_record(
     variants = [experiment, *(arm for arm in arms if arm.workload == experiment.workload)]
     largest = max(variants, key=lambda variant: variant.shape.cap_multiple)
 
-    line_cost_values = backlog_and_consul_values(calibration)
+    line_cost_values = backlog_and_consul_values(calibration, experiment.workload.drain_s)
     pod_values = values_for_fewer_pods(largest, calibration.use, cluster.cores)
     return SizingRecord(calibrated_values=line_cost_values | pod_values, is_compared=bool(arms))
 
