@@ -7,6 +7,7 @@ probes take care to ask them as little as possible.
 import itertools
 import json
 from collections.abc import Callable, Sequence
+from functools import partial
 
 from lab.adapters.consul import ConsulClient
 from lab.adapters.kube import PODS, Kube
@@ -17,13 +18,13 @@ from lab.core.protocols import Probe, Reading
 from lab.probes.polling import (
     FIRST_READING,
     SimpleProbe,
-    Snapshot,
     latency,
     measured,
     missing,
     polling_probe,
     reason,
 )
+from lab.probes.snapshots import CounterTracker
 
 PROBE_KV_KEY = "lab/probe"
 HTTP_PORT = 8500
@@ -191,21 +192,20 @@ def consul_cpu_probe(nodes: Nodes, core: str, clock: Clock) -> Probe:
     """Return a probe of the CPU use and throttling of each server that now runs on node `core`."""
     # One look-up is enough, because a pod keeps its cgroup when its server restarts.
     cgroups_by_server = nodes.consul_cgroups(core)
-    snapshots: dict[str, Snapshot[CpuCounters]] = {}
+    tracker: CounterTracker[CpuCounters] = CounterTracker(clock)
 
     def sample_server(server: str) -> list[Reading]:
-        before = snapshots.pop(server, None)
+        read = partial(nodes.cgroup_cpu, core, cgroups_by_server[server])
         try:
-            now = Snapshot(clock.now_s(), nodes.cgroup_cpu(core, cgroups_by_server[server]))
+            change = tracker.read_change(server, read)
         except Unavailable as error:
             return missing(CPU_SERIES, server, reason(error))
-        snapshots[server] = now
-        if before is None or now.at_s <= before.at_s:
+        if change is None:
             return missing(CPU_SERIES, server, FIRST_READING)
 
-        cores = (now.counters.used_s - before.counters.used_s) / (now.at_s - before.at_s)
-        periods = now.counters.periods - before.counters.periods
-        throttled_periods = now.counters.throttled_periods - before.counters.throttled_periods
+        cores = (change.now.used_s - change.before.used_s) / change.elapsed_s
+        periods = change.now.periods - change.before.periods
+        throttled_periods = change.now.throttled_periods - change.before.throttled_periods
         throttled_ratio = throttled_periods / max(1, periods)
         return [
             Reading("consul_cpu_cores", server, round(cores, 4)),

@@ -6,12 +6,13 @@ are children too, but count separately, as `locust_cpu_cores`.
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Reading
-from lab.probes.polling import FIRST_READING, Snapshot, reason
+from lab.probes.polling import FIRST_READING, reason
+from lab.probes.snapshots import CounterTracker
 
 Processes = Mapping[int, tuple[str, float]]
 """This maps each pid to the process's command line and its CPU seconds, without its children's."""
@@ -34,38 +35,40 @@ class LabCpuProbe:
     interval_s: float = 10.0
     timeout_s: float = 2.0
     name: str = "lab_cpu"
-    _previous: Snapshot[dict[int, float]] | None = None
+    _seen: Processes = field(default_factory=dict)
+    _tracker: CounterTracker[Processes] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._tracker = CounterTracker(self.clock)
 
     def sample(self) -> Sequence[Reading]:
         try:
-            processes = self.read_processes()
+            change = self._tracker.read_change("lab", self._read_all_seen)
         except Unavailable as error:
             return _missing_readings(reason(error))
-        now_s = self.clock.now_s()
-
-        # Every process seen so far is kept, so that one that is missed once does not restart at 0.
-        before = self._previous
-        cpu_s_by_pid = dict(before.counters) if before else {}
-        cpu_s_by_pid.update({pid: cpu_s for pid, (_, cpu_s) in processes.items()})
-        self._previous = Snapshot(now_s, cpu_s_by_pid)
-        if before is None or now_s <= before.at_s:
+        if change is None:
             return _missing_readings(FIRST_READING)
 
         # A new process counts from 0, and one that has ended does not count.
         lab_s = 0.0
         load_s = 0.0
-        for pid, (command, cpu_s) in processes.items():
-            used_s = max(0.0, cpu_s - before.counters.get(pid, 0.0))
+        for pid, (command, cpu_s) in change.now.items():
+            _, cpu_before_s = change.before.get(pid, (command, 0.0))
+            used_s = max(0.0, cpu_s - cpu_before_s)
             if LOAD_COMMAND_PATTERN.search(command):
                 load_s += used_s
             elif not DOCKER_COMMAND_PATTERN.match(command):
                 lab_s += used_s
 
-        elapsed_s = now_s - before.at_s
         return [
-            Reading("lab_cpu_cores", "lab", round(lab_s / elapsed_s, 4)),
-            Reading("locust_cpu_cores", "locust", round(load_s / elapsed_s, 4)),
+            Reading("lab_cpu_cores", "lab", round(lab_s / change.elapsed_s, 4)),
+            Reading("locust_cpu_cores", "locust", round(load_s / change.elapsed_s, 4)),
         ]
+
+    def _read_all_seen(self) -> Processes:
+        """Keep every process seen so far, so that one that is missed once does not restart at 0."""
+        self._seen = {**self._seen, **self.read_processes()}
+        return self._seen
 
 
 def _missing_readings(why: str) -> list[Reading]:

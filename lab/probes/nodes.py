@@ -7,12 +7,14 @@ kind. Each value is the change of the kernel's counters between two samples.
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.nodes import CpuCounters, CpuStalls
 from lab.core.protocols import Probe, Reading
-from lab.probes.polling import FIRST_READING, SimpleProbe, Snapshot, missing, reason
+from lab.probes.polling import FIRST_READING, SimpleProbe, missing, reason
+from lab.probes.snapshots import CounterChange, CounterTracker
 
 INTERVAL_S = 2.0
 """CPU time has steps of 10 ms, so the error for one core is 0.5 %. The interval also covers 20
@@ -36,23 +38,23 @@ class CpuProbe:
     interval_s: float = INTERVAL_S
     timeout_s: float = 5.0
     name: str = "node_cpu"
-    _snapshots: dict[str, Snapshot[CpuCounters]] = field(default_factory=dict)
+    _tracker: CounterTracker[CpuCounters] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._tracker = CounterTracker(self.clock)
 
     def sample(self) -> Sequence[Reading]:
         return [reading for node in self.nodes for reading in self._sample_node(node)]
 
     def _sample_node(self, node: str) -> list[Reading]:
         try:
-            now = Snapshot(self.clock.now_s(), self.read_counters(node))
+            change = self._tracker.read_change(node, partial(self.read_counters, node))
         except Unavailable as error:
-            self._snapshots.pop(node, None)
             return missing(CPU_SERIES, node, reason(error))
 
-        before = self._snapshots.get(node)
-        self._snapshots[node] = now
-        if before is None:
+        if change is None:
             return missing(CPU_SERIES, node, FIRST_READING)
-        return _cpu_readings(node, before.counters, now.counters, now.at_s - before.at_s)
+        return _cpu_readings(node, change.before, change.now, change.elapsed_s)
 
 
 def _cpu_readings(
@@ -60,7 +62,7 @@ def _cpu_readings(
 ) -> list[Reading]:
     used_s = now.used_s - before.used_s
     periods = now.periods - before.periods
-    if elapsed_s <= 0 or used_s < 0 or periods < 0:
+    if used_s < 0 or periods < 0:
         return missing(CPU_SERIES, node, COUNTERS_RESET)
 
     throttled_periods = now.throttled_periods - before.throttled_periods
@@ -100,35 +102,29 @@ def _increase(before: float | None, now: float | None) -> float | None:
     return now - before
 
 
-@dataclass(frozen=True, slots=True)
-class _StallSnapshot:
-    """Holds the `CpuStalls` of a kernel that reports them, and the time at which they were read."""
-
-    at_s: float
-    stalled_s: float
-    throttled_s_by_cgroup: Mapping[str, float]
-
-
 def core_wait_probe(nodes: Sequence[str], read: Callable[[str], CpuStalls], clock: Clock) -> Probe:
     """Return a probe of the share of time in which each node waited while its core ran other work.
 
     A kernel without pressure stall information (PSI) gives no samples.
     """
-    snapshots: dict[str, _StallSnapshot] = {}
+    tracker: CounterTracker[CpuStalls] = CounterTracker(clock)
+    # Only an earlier read shows that the kernel has PSI, and so that a value is missing.
+    nodes_with_psi: set[str] = set()
+
+    def read_stalls(node: str) -> CpuStalls:
+        stalls = read(node)
+        if stalls.stalled_s is not None:
+            nodes_with_psi.add(node)
+        return stalls
 
     def sample_node(node: str) -> list[Reading]:
-        before = snapshots.pop(node, None)
         try:
-            stalls = read(node)
+            reading = _core_wait_reading(
+                node, tracker.read_change(node, partial(read_stalls, node))
+            )
         except Unavailable as error:
-            # Only an earlier snapshot shows that the kernel has PSI, and that a value is missing.
-            return [Reading(CORE_WAIT_SERIES, node, None, reason(error))] if before else []
-        if stalls.stalled_s is None:
-            return []
-
-        now = _StallSnapshot(clock.now_s(), stalls.stalled_s, stalls.throttled_s)
-        snapshots[node] = now
-        return [_core_wait_reading(node, before, now)]
+            reading = Reading(CORE_WAIT_SERIES, node, None, reason(error))
+        return [reading] if node in nodes_with_psi else []
 
     def sample() -> list[Reading]:
         return [reading for node in nodes for reading in sample_node(node)]
@@ -136,20 +132,22 @@ def core_wait_probe(nodes: Sequence[str], read: Callable[[str], CpuStalls], cloc
     return SimpleProbe("core_wait", INTERVAL_S, timeout_s=5.0, sample=sample)
 
 
-def _core_wait_reading(node: str, before: _StallSnapshot | None, now: _StallSnapshot) -> Reading:
-    if before is None:
+def _core_wait_reading(node: str, change: CounterChange[CpuStalls] | None) -> Reading:
+    if change is None:
         return Reading(CORE_WAIT_SERIES, node, None, FIRST_READING)
-    if now.at_s <= before.at_s or now.stalled_s < before.stalled_s:
+
+    stalled_s = _increase(change.before.stalled_s, change.now.stalled_s)
+    if stalled_s is None:
         return Reading(CORE_WAIT_SERIES, node, None, COUNTERS_RESET)
 
     # A node stalls when it has work and runs none of it. What remains without the throttled time is
     # the wait for a core. That is too low if several cores or containers were throttled at once.
     throttled_s = sum(
-        total_s - before.throttled_s_by_cgroup.get(cgroup, 0.0)
-        for cgroup, total_s in now.throttled_s_by_cgroup.items()
+        total_s - change.before.throttled_s.get(cgroup, 0.0)
+        for cgroup, total_s in change.now.throttled_s.items()
     )
-    waited_s = max(0.0, now.stalled_s - before.stalled_s - throttled_s)
-    share = min(1.0, waited_s / (now.at_s - before.at_s))
+    waited_s = max(0.0, stalled_s - throttled_s)
+    share = min(1.0, waited_s / change.elapsed_s)
     return Reading(CORE_WAIT_SERIES, node, round(share, 3))
 
 

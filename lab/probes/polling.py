@@ -11,15 +11,14 @@ import queue
 import threading
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from lab.adapters.clock import SystemClock
 from lab.core.clock import Clock
 from lab.core.errors import LabError
 from lab.core.protocols import Reading
+from lab.probes.snapshots import Snapshot
 
 Measure = Callable[[], Sequence[Reading]]
-Counters = TypeVar("Counters")
 
 FIRST_READING = "a rate needs two readings"
 """This is the reason why the first reading of a rate has no value."""
@@ -153,14 +152,6 @@ def missing(series: Iterable[str], target: str, why: str) -> list[Reading]:
 def reason(error: LabError) -> str:
     """Return the short text that explains a value which is missing because of this error."""
     return error.cause or str(error)
-
-
-@dataclass(frozen=True, slots=True)
-class Snapshot(Generic[Counters]):
-    """Holds counters together with the time at which they were read. Two snapshots give a rate."""
-
-    at_s: float
-    counters: Counters
 
 
 class Rate:

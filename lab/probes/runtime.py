@@ -20,8 +20,9 @@ from lab.core.errors import Unavailable
 from lab.core.nodes import KUBELET, RUNTIME
 from lab.core.protocols import Probe, Reading
 from lab.probes.pods import PodWatch
-from lab.probes.polling import FIRST_READING, Rate, SimpleProbe, measured, polling_probe, reason
+from lab.probes.polling import FIRST_READING, SimpleProbe, measured, polling_probe, reason
 from lab.probes.reflector import cached_reading
+from lab.probes.snapshots import CounterTracker
 
 POD_LATE_AFTER_S = 30.0
 """A pod is late this long after its grace period or its creation. On an idle node, pods stop within
@@ -156,20 +157,20 @@ def runtime_cpu(
     `read_cpu_s(node, cgroup)` returns the CPU seconds so far. The interval is 10 s, because a
     reading takes 20 ms where the processes must be read one by one.
     """
-    rates = {key: Rate(clock) for key in itertools.product(nodes, CGROUP_BY_SERIES)}
+    trackers = {series: CounterTracker[float](clock) for series in CGROUP_BY_SERIES}
 
     def read_cores(node: str, series: str) -> Reading:
+        cgroup = CGROUP_BY_SERIES[series]
         try:
-            cpu_s = read_cpu_s(node, CGROUP_BY_SERIES[series])
+            change = trackers[series].read_change(node, lambda: read_cpu_s(node, cgroup))
         except Unavailable as error:
             return Reading(series, node, None, reason(error))
 
-        cores = rates[node, series].of(cpu_s)
-        if cores is None:
+        if change is None or change.now < change.before:
             return Reading(series, node, None, FIRST_READING)
-        return Reading(series, node, round(cores, 4))
+        return Reading(series, node, round((change.now - change.before) / change.elapsed_s, 4))
 
     def sample() -> list[Reading]:
-        return [read_cores(node, series) for node, series in rates]
+        return [read_cores(node, series) for node in nodes for series in CGROUP_BY_SERIES]
 
     return SimpleProbe("runtime_cpu", interval_s=10.0, timeout_s=5.0, sample=sample)

@@ -6,16 +6,19 @@ cgroups of those containers give their CPU, memory and disk use.
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 
 from lab.adapters.kube import KubeCollection, Object
+from lab.agent.usage import Usage
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Reading
 from lab.logs.containers import ShipperContainer, shipper_containers
 from lab.logs.table import Shipper
-from lab.probes.polling import FIRST_READING, Snapshot, missing, reason
+from lab.probes.polling import FIRST_READING, missing, reason
 from lab.probes.reflector import Reflector
+from lab.probes.snapshots import CounterTracker
 
 NODE_CPU_SERIES = "sidecar_cpu_cores"
 USAGE_SERIES = (
@@ -116,12 +119,15 @@ class ShipperUsageProbe:
     interval_s: float = 2.0
     timeout_s: float = 5.0
     name: str = "shippers"
-    _cpu_snapshots: dict[str, Snapshot[dict[str, float]]] = field(default_factory=dict)
+    _tracker: CounterTracker[dict[str, Usage]] = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._tracker = CounterTracker(self.clock)
 
     def sample(self) -> Sequence[Reading]:
         problem = self.watch.problem
         if problem:
-            self._cpu_snapshots.clear()
+            self._tracker.clear()
             per_node = [Reading(NODE_CPU_SERIES, node, None, problem) for node in self.app_nodes]
             return self._missing_usage(problem) + per_node
 
@@ -141,23 +147,20 @@ class ShipperUsageProbe:
 
     def _measure_node(self, node: str) -> _NodeUsage:
         shipper_by_cgroup = self._shippers_by_cgroup(node)
-        before = self._cpu_snapshots.pop(node, None)
+        read = partial(self.nodes.cgroup_usage, node, list(shipper_by_cgroup))
         try:
-            usage_by_cgroup = self.nodes.cgroup_usage(node, list(shipper_by_cgroup))
+            change = self._tracker.read_change(node, read)
         except Unavailable as error:
             return _NodeUsage(node, problem=reason(error))
-
-        now_s = self.clock.now_s()
-        cpu_s_by_cgroup = {cgroup: cpu_s for cgroup, (cpu_s, _, _) in usage_by_cgroup.items()}
-        self._cpu_snapshots[node] = Snapshot(now_s, cpu_s_by_cgroup)
-        if before is None or now_s <= before.at_s:
+        if change is None:
             return _NodeUsage(node, problem=FIRST_READING)
 
         containers = []
-        for cgroup, (cpu_s, memory_bytes, disk_bytes) in usage_by_cgroup.items():
+        for cgroup, usage in change.now.items():
+            cpu_s, memory_bytes, disk_bytes = usage
             # A new container counts from its first reading.
-            used_s = max(0.0, cpu_s - before.counters.get(cgroup, cpu_s))
-            cores = used_s / (now_s - before.at_s)
+            cpu_before_s, _, _ = change.before.get(cgroup, usage)
+            cores = max(0.0, cpu_s - cpu_before_s) / change.elapsed_s
             shipper = shipper_by_cgroup[cgroup]
             containers.append(_ContainerUsage(shipper, cores, memory_bytes, disk_bytes))
         return _NodeUsage(node, containers)

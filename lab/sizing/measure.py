@@ -7,6 +7,7 @@ until the use is *level*, which means that two windows agree.
 
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, fields
+from functools import partial
 from statistics import fmean
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ from lab.core.nodes import CpuCounters
 from lab.core.progress import Progress
 from lab.platform.cluster import PlatformCluster
 from lab.platform.wait import wait_until
+from lab.probes.snapshots import Snapshot, take_snapshot
 
 WINDOW_S = 10.0
 """A window covers one period of the pods' probes and of Consul's checks."""
@@ -49,13 +51,6 @@ class CpuUse:
     consul_leader_cores: float = 0.0
 
 
-class _Reading(NamedTuple):
-    """Holds a node's counters. Nodes are read one after another, so each has its own time."""
-
-    counters: CpuCounters
-    at_s: float
-
-
 class _NodeUse(NamedTuple):
     cores: float
     system_cores: float
@@ -66,21 +61,20 @@ def measure_window(
     cluster: PlatformCluster, wait: Wait, consul_cgroups: Collection[str] = ()
 ) -> CpuUse:
     """Measure the nodes, and the Consul servers with these cgroups, for `WINDOW_S`."""
-    consul_before_s = _read_consul_cpu_s(cluster, consul_cgroups)
-    begin_s = cluster.clock.now_s()
+    servers_before = _read_servers(cluster, consul_cgroups)
     nodes_before = _read_nodes(cluster)
 
     wait(WINDOW_S)
 
     nodes_after = _read_nodes(cluster)
-    consul_after_s = _read_consul_cpu_s(cluster, consul_cgroups)
-    duration_s = cluster.clock.now_s() - begin_s
+    servers_after = _read_servers(cluster, consul_cgroups)
 
     uses = {node: _use_between(nodes_before[node], nodes_after[node]) for node in nodes_after}
     core_node = uses.pop(cluster.core)
     apps = uses.values()
     server_uses = [
-        (consul_after_s[cgroup] - consul_before_s[cgroup]) / duration_s for cgroup in consul_cgroups
+        _use_between(servers_before[cgroup], servers_after[cgroup]).cores
+        for cgroup in consul_cgroups
     ]
     return CpuUse(
         app_cores=fmean(app.cores for app in apps),
@@ -92,16 +86,21 @@ def measure_window(
     )
 
 
-def _read_consul_cpu_s(cluster: PlatformCluster, cgroups: Collection[str]) -> dict[str, float]:
-    return {cgroup: cluster.nodes.cgroup_cpu(cluster.core, cgroup).used_s for cgroup in cgroups}
+def _read_servers(
+    cluster: PlatformCluster, cgroups: Collection[str]
+) -> dict[str, Snapshot[CpuCounters]]:
+    read = partial(cluster.nodes.cgroup_cpu, cluster.core)
+    return {cgroup: take_snapshot(cluster.clock.now_s, partial(read, cgroup)) for cgroup in cgroups}
 
 
-def _read_nodes(cluster: PlatformCluster) -> dict[str, _Reading]:
+def _read_nodes(cluster: PlatformCluster) -> dict[str, Snapshot[CpuCounters]]:
     nodes = (*cluster.app_nodes, cluster.core)
-    return {node: _Reading(cluster.nodes.cpu(node), cluster.clock.now_s()) for node in nodes}
+    return {
+        node: take_snapshot(cluster.clock.now_s, partial(cluster.nodes.cpu, node)) for node in nodes
+    }
 
 
-def _use_between(first: _Reading, last: _Reading) -> _NodeUse:
+def _use_between(first: Snapshot[CpuCounters], last: Snapshot[CpuCounters]) -> _NodeUse:
     before = first.counters
     after = last.counters
     duration_s = last.at_s - first.at_s

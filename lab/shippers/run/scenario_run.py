@@ -17,6 +17,7 @@ from functools import partial
 from lab.core.errors import LabError
 from lab.faults.fault import Fault
 from lab.history.recorder import Recorder
+from lab.probes.snapshots import take_snapshot
 from lab.shippers import results
 from lab.shippers.late_lines import USUAL_WAIT_S_MAX, plan_wait
 from lab.shippers.results import Count, Proof, ScenarioResult, ShipperOutcome
@@ -284,8 +285,9 @@ class _Readings:
     def _read_usage(self) -> None:
         self._last_usage_s = self._recorder.now_s()
         with contextlib.suppress(LabError):
-            for name, usage in self._testbed.usage(self._node).items():
-                self._run.shippers[name].meter.add(self._recorder.now_s(), usage)
+            snapshot = take_snapshot(self._recorder.now_s, lambda: self._testbed.usage(self._node))
+            for name, usage in snapshot.counters.items():
+                self._run.shippers[name].meter.add(snapshot.at_s, usage)
 
     def _record_metrics(self, name: str, pod: ShipperPod) -> None:
         if values := self._testbed.scrape(name, self._node, pod):

@@ -55,7 +55,8 @@ class Ticker:
         self.cluster.clock.sleep(TICK_S)
         self.written = self.testbed.written()
         with contextlib.suppress(Unavailable):  # A missing reading only makes one window longer.
-            self.saturation.add(self.recorder.now_s(), self.cluster.nodes.machine_cpu())
+            cpu = self.cluster.nodes.machine_cpu()
+            self.saturation.add(self.recorder.now_s(), cpu)
 
         has_fresh_read = False
         if self._reads_destinations:
