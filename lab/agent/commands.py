@@ -167,8 +167,8 @@ class Handlers:
         self._node(node).pin(number, count)
 
     @command(on_existing=True, core_only=True)
-    def machine_cpu(self) -> MachineCpu:
-        return machine.cpu_seconds()
+    def machine_cpu(self, cores: Sequence[int] = ()) -> MachineCpu:
+        return machine.cpu_seconds(cores)
 
     @command()
     def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:

@@ -29,7 +29,7 @@ _SQUARES_PER_TRIAL = 20_000
 
 @dataclass(frozen=True, slots=True)
 class MachineCpu:
-    """Holds the machine's CPU seconds since boot, summed over all cores.
+    """Holds the machine's CPU seconds since boot, summed over all cores or over some.
 
     The hypervisor gave the stolen seconds to other machines. `lab_s` counts what the lab has used.
     It is None where the lab has no cgroup to give it priority, as on an existing cluster.
@@ -56,11 +56,11 @@ class MachineCpu:
         return max(idle_share, takeable_share)
 
 
-def cpu_seconds() -> MachineCpu:
-    """Read the machine's CPU counters from /proc/stat, and the lab's from its cgroup."""
-    with (PROC / "stat").open(encoding="ascii") as stat:
-        columns = stat.readline().split()[1:9]
-    seconds = [int(ticks) / TICKS_PER_S for ticks in columns]
+def cpu_seconds(cores: Sequence[int] = ()) -> MachineCpu:
+    """Read the counters of these cores, or else of all, and the lab's own from its cgroup."""
+    ticks_by_name = _read_cpu_ticks()
+    rows = [ticks_by_name[f"cpu{core}"] for core in cores] or [ticks_by_name["cpu"]]
+    seconds = [sum(column) / TICKS_PER_S for column in zip(*rows, strict=True)]
     user, nice, system, idle, iowait, irq, softirq, stolen = seconds
     all_s = user + nice + system + idle + iowait + irq + softirq + stolen
 
@@ -77,13 +77,20 @@ def idle_and_total_cpu_seconds() -> dict[str, tuple[float, float]]:
     The keys are those of /proc/stat: {"cpu": (30.0, 80.0), "cpu0": (10.0, 40.0), ...}.
     """
     seconds_by_name = {}
+    for name, ticks in _read_cpu_ticks().items():
+        idle_ticks = sum(ticks[3:5])  # These columns are idle and iowait.
+        seconds_by_name[name] = (idle_ticks / TICKS_PER_S, sum(ticks) / TICKS_PER_S)
+    return seconds_by_name
+
+
+def _read_cpu_ticks() -> dict[str, list[int]]:
+    """Return the columns of /proc/stat from user to steal time, for the machine and each core."""
+    ticks_by_name = {}
     for line in (PROC / "stat").read_text(encoding="ascii").splitlines():
         if line.startswith("cpu"):
             name, *columns = line.split()
-            ticks = [int(column) for column in columns[:8]]
-            idle_ticks = sum(ticks[3:5])  # These columns are idle and iowait.
-            seconds_by_name[name] = (idle_ticks / TICKS_PER_S, sum(ticks) / TICKS_PER_S)
-    return seconds_by_name
+            ticks_by_name[name] = [int(column) for column in columns[:8]]
+    return ticks_by_name
 
 
 def fixed_work_cpu_s(cores: Sequence[int] = (), pause_s: float = SPEED_TRIAL_PAUSE_S) -> float:

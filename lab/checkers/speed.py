@@ -6,6 +6,9 @@ within a minute. That matters most in the *flood*, when the logs of Kafka's outa
 A probe times a fixed computation, and this *work time* is compared with a reference: 6 ms against
 4 ms is 1.5 times as slow. The reference is the run's own steady phase, unless the run reuses the
 caps of a *control*, the run that it is compared with. `history.sizing` records how caps were set.
+
+The app nodes' cores are measured, and so are those of the core node if it has its own. The
+parameter `cores` selects a group by its target in the series.
 """
 
 from statistics import median, median_high
@@ -14,6 +17,7 @@ from typing import NamedTuple
 from lab.checkers.periods import Period, merge_periods
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between
+from lab.core.series import APP_CORES_TARGET, CORE_NODE_CORES_TARGET
 from lab.history.history import History
 
 SERIES = "host_work_ms"
@@ -25,6 +29,12 @@ SPEED_FACTOR_MAX = 1.3
 # A run that reuses a control's caps finds the control's work times in these fields of its sizing.
 STEADY_SETTING = "caps_host_work_ms"
 FLOOD_SETTING = "caps_flood_host_work_ms"
+CORE_NODE_SETTING = "caps_core_node_work_ms"
+
+_SUBJECT_BY_CORES = {
+    APP_CORES_TARGET: "the machine was",
+    CORE_NODE_CORES_TARGET: "the cores of Consul and Vault were",
+}
 
 DEFAULT_FLOOD_S = 90.0
 """The flood's assumed length if the sizing record has no plan. Older versions planned for it."""
@@ -55,32 +65,39 @@ class _ReferenceSpeed(NamedTuple):
 # Comparing a run with its reference
 
 
-def measure_speed_up(history: History, times: RunTimes) -> SpeedChange | None:
+def measure_speed_up(
+    history: History, times: RunTimes, cores: str = APP_CORES_TARGET
+) -> SpeedChange | None:
     """Return how much faster the machine was around the flood, or None if not by much."""
-    reference = _caps_reference(history, times)
-    work_ms = _shortest_work_ms(history, times)
+    reference = _caps_reference(history, times, cores)
+    work_ms = _shortest_work_ms(history, times, cores)
     if reference is None or work_ms is None:
         return None
-    return _change_if_large(reference.work_ms / work_ms, f"as fast as {reference.origin}")
+    return _change_if_large(reference.work_ms / work_ms, f"as fast as {reference.origin}", cores)
 
 
-def measure_slowdown(history: History, times: RunTimes, period: Period) -> SpeedChange | None:
+def measure_slowdown(
+    history: History, times: RunTimes, period: Period, cores: str = APP_CORES_TARGET
+) -> SpeedChange | None:
     """Return how much slower the machine was in the period, or None if not by much."""
-    reference = _slowdown_reference(history, times)
-    work_ms = _median_work_ms(history, period)
+    reference = _slowdown_reference(history, times, cores)
+    work_ms = _median_work_ms(history, period, cores)
     if reference is None or work_ms is None:
         return None
-    return _change_if_large(work_ms / reference.work_ms, f"as slow as {reference.origin}")
+    return _change_if_large(work_ms / reference.work_ms, f"as slow as {reference.origin}", cores)
 
 
-def find_slow_periods(history: History, times: RunTimes, factor_min: float) -> list[SlowPeriod]:
+def find_slow_periods(
+    history: History, times: RunTimes, factor_min: float, cores: str
+) -> list[SlowPeriod]:
     """Return the periods whose slowdown exceeds both `factor_min` and `SPEED_FACTOR_MAX`."""
     slow_steps = []
     step_s = times.steady_end_s
     while step_s < times.end_s:
         # The window is centred on the step, because a median changes when its middle does.
         window_begin_s = max(step_s - WINDOW_S / 2, times.steady_end_s)
-        change = measure_slowdown(history, times, (window_begin_s, window_begin_s + WINDOW_S))
+        window = (window_begin_s, window_begin_s + WINDOW_S)
+        change = measure_slowdown(history, times, window, cores)
         if change and change.factor > factor_min:
             slow_steps.append((step_s, change))
         step_s += WINDOW_STEP_S
@@ -93,20 +110,22 @@ def find_slow_periods(history: History, times: RunTimes, factor_min: float) -> l
     return slow_periods
 
 
-def _caps_reference(history: History, times: RunTimes) -> _ReferenceSpeed | None:
-    if _reuses_caps(history):
+def _caps_reference(history: History, times: RunTimes, cores: str) -> _ReferenceSpeed | None:
+    origin = "in the run that set the caps"
+    if not _reuses_caps(history):
+        work_ms = _median_work_ms(history, times.steady_period_s, cores)
+        origin = "when the caps were set"
+    elif cores == CORE_NODE_CORES_TARGET:
+        work_ms = history.sizing.caps_core_node_work_ms
+    else:
         # The control's flood decided its result, so its speed at that time is preferred.
         work_ms = history.sizing.caps_flood_host_work_ms or history.sizing.caps_host_work_ms
-        origin = "in the run that set the caps"
-    else:
-        work_ms = _median_work_ms(history, times.steady_period_s)
-        origin = "when the caps were set"
     return _ReferenceSpeed(work_ms, origin) if work_ms else None
 
 
-def _slowdown_reference(history: History, times: RunTimes) -> _ReferenceSpeed | None:
+def _slowdown_reference(history: History, times: RunTimes, cores: str) -> _ReferenceSpeed | None:
     """Let a run with its own caps slow down as much as its control did in the flood."""
-    reference = _caps_reference(history, times)
+    reference = _caps_reference(history, times, cores)
     control_slowdown = history.sizing.control_flood_slowdown
     if reference is None or not control_slowdown or _reuses_caps(history):
         return reference
@@ -115,10 +134,10 @@ def _slowdown_reference(history: History, times: RunTimes) -> _ReferenceSpeed | 
     return _ReferenceSpeed(reference.work_ms * control_slowdown, origin)
 
 
-def _change_if_large(factor: float, comparison: str) -> SpeedChange | None:
+def _change_if_large(factor: float, comparison: str, cores: str) -> SpeedChange | None:
     if factor <= SPEED_FACTOR_MAX:
         return None
-    return SpeedChange(factor, f"the machine was {factor:.1f} times {comparison}")
+    return SpeedChange(factor, f"{_SUBJECT_BY_CORES[cores]} {factor:.1f} times {comparison}")
 
 
 # Passing a control's speed on to later runs
@@ -145,11 +164,13 @@ def reference_settings(history: History) -> dict[str, float]:
     if _reuses_caps(history):
         steady_ms = history.sizing.caps_host_work_ms
         flood_ms = history.sizing.caps_flood_host_work_ms
+        core_node_ms = history.sizing.caps_core_node_work_ms
     else:
         steady_ms = _median_work_ms(history, times.steady_period_s)
         flood_ms = _shortest_work_ms(history, times)  # `measure_speed_up` uses the same figure.
+        core_node_ms = _shortest_work_ms(history, times, CORE_NODE_CORES_TARGET)
 
-    settings = {STEADY_SETTING: steady_ms, FLOOD_SETTING: flood_ms}
+    settings = {STEADY_SETTING: steady_ms, FLOOD_SETTING: flood_ms, CORE_NODE_SETTING: core_node_ms}
     return {name: work_ms for name, work_ms in settings.items() if work_ms}
 
 
@@ -180,14 +201,16 @@ def describe_change(reference_ms: float, work_ms: float) -> str | None:
 # Reading the probe
 
 
-def _shortest_work_ms(history: History, times: RunTimes) -> float | None:
+def _shortest_work_ms(
+    history: History, times: RunTimes, cores: str = APP_CORES_TARGET
+) -> float | None:
     """Return the lowest median of the three periods in which a fast machine can avert a failure."""
     flood_s = _flood_length_s(history)
     flood = _period_after_outage(times, flood_s)
     flood_and_return_of_nodes = _period_after_outage(times, 2 * flood_s)
 
     periods = (times.judged_s, flood, flood_and_return_of_nodes)
-    medians_ms = [_median_work_ms(history, period) for period in periods]
+    medians_ms = [_median_work_ms(history, period, cores) for period in periods]
     return min((median_ms for median_ms in medians_ms if median_ms), default=None)
 
 
@@ -205,7 +228,9 @@ def planned_flood_s(history: History) -> float | None:
     return figures.planned_flood_s if figures else None
 
 
-def _median_work_ms(history: History, period: Period) -> float | None:
-    samples = samples_between(history.samples(SERIES), *period)
+def _median_work_ms(
+    history: History, period: Period, cores: str = APP_CORES_TARGET
+) -> float | None:
+    samples = samples_between(history.samples(SERIES, cores), *period)
     values_ms = [work_ms for work_ms in present_values(samples) if work_ms > 0]
     return median(values_ms) if len(values_ms) >= SAMPLES_MIN else None

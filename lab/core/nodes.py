@@ -335,8 +335,9 @@ class Nodes:
 
     # The machine that the nodes run on
 
-    def machine_cpu(self) -> MachineCpu:
-        return self.send(Handlers.machine_cpu)
+    def machine_cpu(self, cores: Sequence[int] = ()) -> MachineCpu:
+        """Return the CPU counters of these cores, or else of the whole machine."""
+        return self.send(Handlers.machine_cpu, list(cores))
 
     def idle_cpu_by_core(self) -> dict[str, tuple[float, float]]:
         """Return the idle and total CPU seconds of the machine (`cpu`) and its cores (`cpu0`)."""

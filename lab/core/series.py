@@ -547,6 +547,11 @@ _DEPLOY_SERIES = _group(
     needs=_CONSUL_IN_ONE_CLUSTER,
 )
 
+APP_CORES_TARGET = "host"
+"""`host_work_ms` has this target for the cores of the app nodes."""
+CORE_NODE_CORES_TARGET = "core-node"
+"""`host_work_ms` has this target too if the core node has cores of its own."""
+
 _HOST_SERIES = [
     _series(
         "host_idle_ratio",
@@ -556,13 +561,13 @@ _HOST_SERIES = [
     ),
     _series(
         "host_stolen_ratio",
-        "Share of this machine's CPU time that the hypervisor gave to other machines (steal time).",
+        "Share of the nodes' cores that the hypervisor gave to other machines (steal time).",
         probes=("stolen",),
         needs=(Need.CONTAINERS,),
     ),
     _series(
         "host_work_ms",
-        "CPU time that this machine needs for a fixed piece of work.",
+        "CPU time for a fixed piece of work, on the app nodes' cores and on the core node's own.",
         probes=("speed",),
         needs=_CAPPED_KIND_NODES,
     ),

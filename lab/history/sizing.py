@@ -85,6 +85,7 @@ class SizingRecord(BaseModel, frozen=True):
         correction_reasons: a clause that explains each correction.
         caps_host_work_ms: the machine's speed at the time when another run set the caps.
         caps_flood_host_work_ms: the machine's speed in the flood of that other run.
+        caps_core_node_work_ms: the speed of the core node's own cores in that flood.
         control_flood_slowdown: how many times as slow that run was in its flood as before it.
         is_compared: whether this run's result is compared with that of another run.
     """
@@ -98,6 +99,7 @@ class SizingRecord(BaseModel, frozen=True):
     correction_reasons: list[str] = []
     caps_host_work_ms: float | None = None
     caps_flood_host_work_ms: float | None = None
+    caps_core_node_work_ms: float | None = None
     control_flood_slowdown: float | None = None
     is_compared: bool = False
 

@@ -63,6 +63,7 @@ class ProbeContext:
         canary: the address at which the balancer reaches the instances of test deploys.
         endpoints: the local ports of the cluster's services.
         core_nodes: the nodes that may have Consul's servers.
+        pinned_core_groups: the cores of the app nodes and of the core node, if they are pinned.
     """
 
     clock: Clock
@@ -80,6 +81,7 @@ class ProbeContext:
     canary: tuple[str, int] = CANARY_ADDRESS
     endpoints: Endpoints = DEFAULT_ENDPOINTS
     core_nodes: Sequence[str] = ()
+    pinned_core_groups: Sequence[Sequence[int]] = ()
 
     def __post_init__(self) -> None:
         self.pod_watch = PodWatch(self.kube.pods_collection())
@@ -139,7 +141,7 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
     probes += _log_probes(context)
 
     probes.append(LabCpuProbe(partial(_read_lab_processes, nodes), clock))
-    probes.append(StealTimeProbe(nodes.machine_cpu))
+    probes.append(StealTimeProbe(nodes.machine_cpu, context.pinned_core_groups))
     return probes
 
 

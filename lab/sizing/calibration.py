@@ -12,8 +12,8 @@ from lab.core.files import write_atomically
 from lab.sizing.measure import CpuUse
 
 CALIBRATED_USE_FACTOR_MAX = 1.3
-"""A calibration fits while an app node's use is within this factor of the stored use. On a shared
-machine, runs differ by about 15 %."""
+"""A calibration fits while an app node's use and the core node's slowdown are within this factor of
+the stored ones. On a shared machine, runs differ by about 15 %."""
 
 CACHE_FILE = "sizing.json"
 
@@ -25,16 +25,18 @@ class Calibration(BaseModel, frozen=True):
         machine: identifies the machine.
         use: the nodes' steady CPU use.
         line_cpu_s: the CPU time in which the sidecar ships one line of a backlog.
+        core_node_slowdown: how many times as slow the core node's cores are as the app nodes'.
     """
 
     machine: str
     use: CpuUse
     line_cpu_s: PositiveFloat
+    core_node_slowdown: PositiveFloat = 1.0
 
-    def fits(self, use: CpuUse) -> bool:
-        """Return whether the app nodes still use about as much CPU as during the measurement."""
-        factor = self.use.app_cores / use.app_cores
-        return 1 / CALIBRATED_USE_FACTOR_MAX <= factor <= CALIBRATED_USE_FACTOR_MAX
+    def fits(self, use: CpuUse, core_node_slowdown: float) -> bool:
+        """Return whether the machine still behaves about as it did during the measurement."""
+        factors = (self.use.app_cores / use.app_cores, self.core_node_slowdown / core_node_slowdown)
+        return all(max(factor, 1 / factor) <= CALIBRATED_USE_FACTOR_MAX for factor in factors)
 
 
 def load_calibration(machine: str) -> Calibration | None:

@@ -61,7 +61,9 @@ def _machine_speedup(calibration: Calibration) -> float:
     A cap follows the idle use, but the cost of real work does not, and a log line is a sample of
     real work. An idle use of 0.29 cores buys 2,900 lines a second at 0.1 ms each: a speedup of 2.
     """
-    lines_per_s = calibration.use.core_cores / calibration.line_cpu_s
+    # The line's cost is from the app nodes' cores, which may be of another kind than Consul's.
+    line_cpu_s = calibration.line_cpu_s * calibration.core_node_slowdown
+    lines_per_s = calibration.use.core_cores / line_cpu_s
     return lines_per_s / REFERENCE_LINES_PER_S
 
 

@@ -7,13 +7,13 @@ time for shipping one log line. From both follow *corrections* to the experiment
 `NodeSizing.settle` has the steps in order, and docs/developing/sizing.md explains them.
 """
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from enum import Enum, auto
-from statistics import median
 from typing import NamedTuple
 
 from lab.checkers.speed import describe_change
 from lab.core.protocols import LoadGenerator
+from lab.core.series import CORE_NODE_CORES_TARGET
 from lab.experiments.experiment import Experiment
 from lab.history.sizing import MachineCheck, SizingFigures, SizingRecord
 from lab.platform.cluster import ManagedCluster
@@ -79,7 +79,6 @@ class NodeSizing:
     Attributes:
         experiment: the experiment with the corrections so far.
         guard: keeps the final caps in place for the rest of the run.
-        speed_probe: times a fixed piece of work. The runner samples it with the other probes.
         burst_lines: the lines that the calibration wrote, which the run's totals leave out.
         record: the result for the history, which is empty until `settle` returns.
     """
@@ -106,13 +105,22 @@ class NodeSizing:
         self.guard = CapGuard(cluster)
         self.experiment = self._corrections.apply(requested)
         self.calibration = load_calibration(machine)
-        self.speed_probe = SpeedProbe(cluster.nodes.fixed_work_cpu_s)
+        self._app_speed = SpeedProbe(cluster.nodes.fixed_work_cpu_s)
+        self._core_node_speed = SpeedProbe(cluster.nodes.fixed_work_cpu_s, CORE_NODE_CORES_TARGET)
         self.burst_lines = 0
         self.record = SizingRecord()
 
     @property
     def uses_calibration(self) -> bool:
         return self._mode is _Mode.CALIBRATED
+
+    def speed_probes(
+        self, app_cores: Sequence[int], core_node_cores: Sequence[int]
+    ) -> list[SpeedProbe]:
+        """Return a probe for each group of cores. The runner must sample them during `settle`."""
+        self._app_speed.cores = app_cores
+        self._core_node_speed.cores = core_node_cores
+        return [self._app_speed, self._core_node_speed] if core_node_cores else [self._app_speed]
 
     def is_settled(self) -> bool:
         """Return whether the nodes have got their CPU weights and their final caps."""
@@ -167,7 +175,8 @@ class NodeSizing:
     def _calibrate(
         self, use: CpuUse, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals
     ) -> Calibration:
-        if self.calibration and self.calibration.fits(use):
+        slowdown = self._core_node_slowdown()
+        if self.calibration and self.calibration.fits(use, slowdown):
             return self.calibration
 
         with self._console.step("Measuring what a log line costs the sidecar") as step:
@@ -175,9 +184,16 @@ class NodeSizing:
             self.burst_lines = burst.lines
             step.set_detail(f"{1e6 * burst.line_cpu_s:.0f} microseconds of CPU")
 
-        self.calibration = Calibration(machine=self._machine, use=use, line_cpu_s=burst.line_cpu_s)
+        self.calibration = Calibration(
+            machine=self._machine, use=use, line_cpu_s=burst.line_cpu_s, core_node_slowdown=slowdown
+        )
         save_calibration(self.calibration)
         return self.calibration
+
+    def _core_node_slowdown(self) -> float:
+        app_ms = self._app_speed.recent_median_ms()
+        core_node_ms = self._core_node_speed.recent_median_ms()
+        return core_node_ms / app_ms if app_ms and core_node_ms else 1.0
 
     def _set_caps(self, loop: SizingLoop, use: CpuUse) -> CappedUse:
         """Set the final caps, and correct the experiment if their multiple had to be lowered."""
@@ -216,8 +232,8 @@ class NodeSizing:
     def _work_times(self) -> _WorkTimes | None:
         """Return the speed probe's time in the earlier run and now, if both are known."""
         earlier_ms = self._inherited.caps_host_work_ms
-        recent_ms = list(self.speed_probe.recent_ms)
-        return _WorkTimes(earlier_ms, median(recent_ms)) if earlier_ms and recent_ms else None
+        now_ms = self._app_speed.recent_median_ms()
+        return _WorkTimes(earlier_ms, now_ms) if earlier_ms and now_ms else None
 
     def _make_record(self, final: CappedUse, flood_figures: _FloodFigures) -> SizingRecord:
         """Read the limits back from the nodes, which raises if they differ, and record them."""
@@ -227,7 +243,7 @@ class NodeSizing:
         # With these fields, the checkers tell whether the machine's speed spoils a comparison.
         passed_on = {"is_compared", "control_flood_slowdown"}
         if keeps_caps:
-            passed_on |= {"caps_host_work_ms", "caps_flood_host_work_ms"}
+            passed_on |= {"caps_host_work_ms", "caps_flood_host_work_ms", "caps_core_node_work_ms"}
 
         return SizingRecord(
             caps=final.caps,

@@ -65,6 +65,6 @@ def fill_cores(story, span_s, target="host"):
     return story
 
 
-def at_speed(story, factor, span_s=(51, END)):
+def at_speed(story, factor, span_s=(51, END), cores="host"):
     """Make the machine this many times as fast in the period."""
-    return story.series("host_work_ms", "host", between(*span_s, constant(4 / factor), constant(4)))
+    return story.series("host_work_ms", cores, between(*span_s, constant(4 / factor), constant(4)))

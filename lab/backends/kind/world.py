@@ -11,7 +11,7 @@ from dataclasses import asdict, replace
 from functools import cached_property
 from importlib.metadata import version
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from lab.adapters.clock import SystemClock
 from lab.backends import observation, time_lapse
@@ -56,6 +56,13 @@ from lab.workload.settings import LoadSettings
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
 """The history records the versions of these Python packages."""
+
+
+class _PinnedCores(NamedTuple):
+    """Lists the cores that the nodes are pinned to. Nodes that may run on any core have none."""
+
+    app_nodes: list[int]
+    core_node: list[int]
 
 
 class KindWorld:
@@ -175,19 +182,11 @@ class KindWorld:
     def _machine_probes(self) -> list[Probe]:
         """Return the probes that show whether the machine had CPU for the nodes."""
         nodes = self.cluster.nodes
+        pinned = self._pinned_cores
 
-        pinned_cores = set()
-        if self._experiment.shape.capped:
-            for node in self.cluster.app_nodes:
-                cores = nodes.cpu_settings(node).cpus
-                if len(cores) == 1:
-                    pinned_cores.add(cores[0])
-
-        probes = [idle_cpu_probe(nodes.idle_cpu_by_core, pinned_cores)]
+        probes = [idle_cpu_probe(nodes.idle_cpu_by_core, pinned.app_nodes)]
         if self.sizing:
-            # The machine's speed is measured on the cores where the app nodes run.
-            self.sizing.speed_probe.cores = sorted(pinned_cores)
-            probes.append(self.sizing.speed_probe)
+            probes += self.sizing.speed_probes(pinned.app_nodes, pinned.core_node)
             probes.append(
                 core_wait_probe(self.cluster.app_nodes, nodes.cpu_stalls, self.cluster.clock)
             )
@@ -291,7 +290,24 @@ class KindWorld:
     @cached_property
     def _context(self) -> ProbeContext:
         kube = self.cluster.kube()
-        return observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
+        context = observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
+        context.pinned_core_groups = [cores for cores in self._pinned_cores if cores]
+        return context
+
+    @cached_property
+    def _pinned_cores(self) -> _PinnedCores:
+        if not self._experiment.shape.capped:
+            return _PinnedCores(app_nodes=[], core_node=[])
+
+        app_cores: set[int] = set()
+        for node in self.cluster.app_nodes:
+            cores = self.cluster.nodes.cpu_settings(node).cpus
+            if len(cores) == 1:
+                app_cores.update(cores)
+
+        core_node = self.cluster.nodes.cpu_settings(self.cluster.core)
+        has_own_cores = core_node.cpus != core_node.machine_cpus
+        return _PinnedCores(sorted(app_cores), list(core_node.cpus) if has_own_cores else [])
 
     @cached_property
     def _further_contexts(self) -> list[ProbeContext]:

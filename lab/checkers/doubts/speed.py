@@ -11,10 +11,10 @@ printed in the manual. A *link* is one step of the cascade, and is *quiet* if it
 from collections.abc import Iterator
 
 from lab.checkers.doubts.explained import ONSET_S, extend_over_collapse
-from lab.checkers.doubts.finding import FROM_LINK_2_ON, Finding, Scope
+from lab.checkers.doubts.finding import FROM_LINK_2_ON, FROM_LINK_5_ON, Finding, Scope
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import nodes_not_ready
-from lab.checkers.links.link_numbers import NODE_LOSS_LINK
+from lab.checkers.links.link_numbers import LINKS_BEFORE_GOSSIP, NODE_LOSS_LINK
 from lab.checkers.periods import Period
 from lab.checkers.result import find_result
 from lab.checkers.sight import describe_gaps
@@ -26,26 +26,28 @@ from lab.checkers.speed import (
     measure_speed_up,
     reference_settings,
 )
+from lab.core.series import APP_CORES_TARGET, CORE_NODE_CORES_TARGET
 
 
 def faster_machine(run: MeasuredRun) -> Iterator[Finding]:
     """The machine was over 1.3 times as fast, and an expected link stayed quiet or the run is
     compared.
 
-    It could explain quiet results from link 2 on.
+    It could explain quiet results from link 2 on, or from link 5 on if only the core node's own
+    cores were faster.
     """
     if not _could_speed_up_mislead(run):
         return
 
-    change = measure_speed_up(run.history, run.times)
-    if change is None:
-        return
-
-    reason = (
-        f"{change.description}, so the quiet links prove nothing: run again; if the CPU's clock "
-        "rises with the load, select the performance governor or power mode first"
-    )
-    yield Finding(reason, pass_scope=FROM_LINK_2_ON)
+    scopes = {APP_CORES_TARGET: FROM_LINK_2_ON, CORE_NODE_CORES_TARGET: FROM_LINK_5_ON}
+    for cores, scope in scopes.items():
+        if change := measure_speed_up(run.history, run.times, cores):
+            reason = (
+                f"{change.description}, so the quiet links prove nothing: run again; if the CPU's "
+                "clock rises with the load, select the performance governor or power mode first"
+            )
+            yield Finding(reason, pass_scope=scope)
+            return  # The first scope includes the second.
 
 
 def _could_speed_up_mislead(run: MeasuredRun) -> bool:
@@ -62,13 +64,19 @@ def slower_machine(run: MeasuredRun) -> Iterator[Finding]:
     """The machine was over 1.3 times as slow for 30 s, or `shape.cap_multiple` times in an expected
     collapse that is not compared.
 
-    It could explain failures at that time.
+    It could explain failures at that time, from link 5 on if only the core node's own cores were
+    slower.
     """
-    for slowdown in find_slow_periods(run.history, run.times, factor_min=_tolerated_factor(run)):
-        starved_period = _extend_until_nodes_returned(slowdown.period, run)
-        collapse_period = extend_over_collapse(starved_period, run)
-        reason = f"{slowdown.description}, which could explain the failure: run again"
-        yield Finding(reason, failure_scope=Scope(periods_s=[collapse_period]))
+    factor_min = _tolerated_factor(run)
+    unaffected_links = {APP_CORES_TARGET: (), CORE_NODE_CORES_TARGET: LINKS_BEFORE_GOSSIP}
+
+    for cores, except_links in unaffected_links.items():
+        for slowdown in find_slow_periods(run.history, run.times, factor_min, cores):
+            starved_period = _extend_until_nodes_returned(slowdown.period, run)
+            collapse_period = extend_over_collapse(starved_period, run)
+            scope = Scope(periods_s=[collapse_period], except_links=except_links)
+            reason = f"{slowdown.description}, which could explain the failure: run again"
+            yield Finding(reason, failure_scope=scope)
 
 
 def _tolerated_factor(run: MeasuredRun) -> float:
@@ -101,5 +109,8 @@ def unseen_speed(run: MeasuredRun) -> Iterator[Finding]:
     if run.answer != "held" or not needs_samples:
         return
 
-    if gaps := describe_gaps(run.history, run.times, SERIES, run.times.judged_s):
-        yield Finding(f"the machine's speed is unknown, because {gaps}")
+    for cores in run.history.targets(SERIES) or [APP_CORES_TARGET]:
+        samples = run.history.samples(SERIES, cores)
+        if gaps := describe_gaps(run.history, run.times, SERIES, run.times.judged_s, samples):
+            yield Finding(f"the machine's speed is unknown, because {gaps}")
+            return

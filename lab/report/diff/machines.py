@@ -5,6 +5,7 @@ from statistics import median
 from lab.checkers import speed
 from lab.checkers.series import steady_values
 from lab.core.formatting import number
+from lab.core.series import APP_CORES_TARGET
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun
 
@@ -54,5 +55,5 @@ def _machine_facts(run: AlignedRun) -> dict[str, str]:
 
 
 def _steady_work_ms(run: AlignedRun) -> float | None:
-    work_ms = steady_values(run.history.samples(speed.SERIES), run.times)
+    work_ms = steady_values(run.history.samples(speed.SERIES, APP_CORES_TARGET), run.times)
     return median(work_ms) if work_ms else None

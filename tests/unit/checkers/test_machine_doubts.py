@@ -4,7 +4,7 @@ import pytest
 
 from lab.backends.judging import exit_code_of
 from lab.checkers.judge import judge
-from lab.checkers.speed import flood_slowdown
+from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.report.run.outcome import headline
 from lab.report.run.sentence import summarize_run
 from tests.support.disturbances import (
@@ -270,6 +270,30 @@ def test_a_quiet_link_is_uncertain_if_the_machine_became_faster(factor, links, c
     assert (verdict.verdict, exit_code_of(verdict)) == ("deviated", code)
     assert ("times as fast" in verdict.reasons[0]) == (code == 3)
     assert "times as fast" not in " ".join(verdict.warnings), "a faster machine causes no failure"
+
+
+@pytest.mark.parametrize(("links", "code"), [([3, 6], 3), ([3, 4], 1)])
+def test_faster_cores_of_the_core_node_explain_only_quiet_links_of_consul(links, code):
+    verdict = at_speed(at_speed(expecting(links), 1), 2, cores="core-node").verdict()
+    assert exit_code_of(verdict) == code
+    assert ("Consul and Vault were 2.0 times as fast" in verdict.reasons[0]) == (code == 3)
+
+
+def test_slower_cores_of_the_core_node_explain_a_slow_consul_but_no_lost_node():
+    def slowed(story):
+        return at_speed(at_speed(story, 1), 0.5, (80, 130), cores="core-node").verdict().verdict
+
+    assert slowed(slow_consul(platform(), (100, 115))) == "unknown"
+    assert slowed(lost_node()) == "deviated"
+
+
+@pytest.mark.parametrize(("factor", "doubts"), [(0.5, []), (1, ["faster-machine"])])
+def test_each_group_of_cores_is_compared_with_the_same_group_in_the_control(factor, doubts):
+    def with_speeds(story, factor):
+        return at_speed(at_speed(story, 1), factor, (0, END), cores="core-node")
+
+    settings = reference_settings(with_speeds(platform(), 0.5).history())
+    assert doubts_of(with_speeds(with_settings(platform(), **settings), factor)) == doubts
 
 
 def test_a_slower_machine_leaves_the_quiet_links():

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 import pytest
 from probe_fakes import Events, answers, listed, over_time, pod, sampled
 
+from lab.agent import machine
 from lab.core.nodes import CpuCounters, MachineCpu
 from lab.probes import runtime
 from lab.probes.lab_cpu import LabCpuProbe
@@ -151,6 +152,19 @@ def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
         FIRST_READING,
         "timed out",
     ]
+
+
+@pytest.mark.parametrize(("groups", "share"), [([[0, 1], [2, 3]], 0.29), ([], 0.0725)])
+def test_idle_cores_do_not_hide_the_steal_time_of_pinned_ones(tmp_path, monkeypatch, groups, share):
+    monkeypatch.setattr(machine, "PROC", tmp_path)
+    probe = StealTimeProbe(machine.cpu_seconds, groups)
+    for n in (1, 2):
+        robbed = [f"cpu{core} {71 * n} 0 0 0 0 0 0 {29 * n}" for core in (0, 1)]
+        idle = [f"cpu{core} 0 0 0 {100 * n} 0 0 0 0" for core in range(2, 8)]
+        total = f"cpu {142 * n} 0 0 {600 * n} 0 0 0 {58 * n}"
+        (tmp_path / "stat").write_text("\n".join([total, *robbed, *idle]))
+        sample = sampled(probe)
+    assert sample == {"host_stolen_ratio host": share}
 
 
 def test_the_cpu_of_the_lab_is_without_load_and_engine_and_only_a_new_process_counts_from_zero(
