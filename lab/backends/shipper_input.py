@@ -68,7 +68,7 @@ def deployment_of(experiment: Experiment, progress: Progress | None = None) -> D
 def _refuse_secrets(set_values: Sequence[str], deployment: Deployment) -> None:
     for setting in set_values:
         key, _, value = setting.partition("=")
-        if deployment.redact(value) != value:
+        if deployment.redact(f"={value}") != f"={value}":
             raise Refused(
                 f"use {key} of workload.deployment.set_values",
                 "its value is a secret, and the run's folder stores every field of the experiment",

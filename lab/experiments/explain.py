@@ -15,6 +15,7 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails
 from ruamel.yaml.comments import CommentedMap
 
+from lab.core.redaction import redact_argument
 from lab.core.units import unit_of_name
 from lab.experiments.fields import all_fields, allowed_values_at
 from lab.experiments.locations import Location, format_location, is_within, parse_location
@@ -95,13 +96,13 @@ def _describe_origin(problem: _Problem, tree: CommentedMap, changed: Mapping[Loc
     """Return where the wrong value was written: `--set workload.pods=0`, or `line 12`."""
     for location, override in changed.items():
         if is_within(problem.location, location):
-            return f"--set {override}"
+            return f"--set {redact_argument(override)}"
 
     # With `--set worklod.pods=5`, the unknown field is the group above the overridden location.
     if problem.error_type == "extra_forbidden":
         for location, override in changed.items():
             if is_within(location, problem.location):
-                return f"--set {override}"
+                return f"--set {redact_argument(override)}"
 
     return f"line {_line_number(tree, problem.location)}"
 
@@ -133,7 +134,9 @@ def _describe_problem(problem: _Problem, written: Mapping[str, Any]) -> str:
     elif problem.error_type == "value_error":  # The lab's own validators write whole sentences.
         message = problem.message
     else:
-        given = _describe_written_value(written, problem.location)
+        given = redact_argument(_describe_written_value(written, problem.location))
+        if "set_values" in problem.location:  # Its values can be passwords.
+            return f"{field} is not a list of NAME=VALUE, such as [replicas=1]"
         hints = _converted_value_hint(problem, given) + _allowed_values_hint(problem)
         message = f"{field} is {given}{hints}"
 

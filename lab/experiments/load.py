@@ -18,6 +18,7 @@ from ruamel.yaml.comments import CommentedMap
 
 from lab.core.errors import Refused
 from lab.core.paths import expand_user
+from lab.core.redaction import redact_url_passwords
 from lab.experiments.coerce import coerce_to_field_types
 from lab.experiments.experiment import Experiment
 from lab.experiments.explain import PROBLEM_SEPARATOR, explain_errors
@@ -29,6 +30,8 @@ from lab.experiments.overrides import apply_overrides
 from lab.experiments.relative_paths import resolve_relative_paths
 from lab.experiments.time_lapse import real_time_notice
 from lab.experiments.yaml_source import FILE_BYTES_MAX, decode_text, parse_fields, to_plain_data
+from lab.logs.deployment import ShipperInput
+from lab.logs.inputs.credentials import passwords_in_assignments
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
 SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"
@@ -117,6 +120,7 @@ def validate_experiment(
 
     try:
         experiment = Experiment.model_validate(fields, context={"links": LINK_MODULES})
+        _refuse_passwords(experiment.workload.deployment)
         return with_default_hypothesis(experiment)
     except ValidationError as error:
         problems = explain_errors(error, written, tree, changed)
@@ -125,6 +129,19 @@ def validate_experiment(
             PROBLEM_SEPARATOR.join(problems),
             "correct the fields; for an example: lab experiments show cascade",
         ) from error
+
+
+def _refuse_passwords(deployment: ShipperInput) -> None:
+    """Refuse the passwords that show without reading the input. A run checks for further ones."""
+    cause = "it has a password, and a run's folder stores every field of the experiment"
+    if passwords_in_assignments(deployment.set_values):
+        advice = "leave the password out, or move it to a values file"
+        raise Refused("use workload.deployment.set_values", cause, advice)
+
+    addresses = (deployment.path, *deployment.values, *deployment.destination)
+    if any(redact_url_passwords(address) != address for address in addresses):
+        advice = "remove it from the URL, and log in with `helm registry login` or `helm repo add`"
+        raise Refused("use a URL in workload.deployment", cause, advice)
 
 
 def _notices(experiment: Experiment, dropped_backlog_s: float) -> Iterator[str]:

@@ -12,6 +12,7 @@ from typing import Any
 from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
+from lab.core.redaction import redact_argument
 from lab.experiments.coerce import coerce_to_field_types
 from lab.experiments.dependents import (
     BACKLOG,
@@ -104,7 +105,7 @@ def _apply_override(tree: CommentedMap, override: str) -> Location:
     location = parse_location(field)
     if not equals or not field.strip():
         cause = f"it is not FIELD=VALUE{_allowed_values_hint(location)}"
-        raise Refused(f"use --set {override}", cause, _SET_ADVICE)
+        raise Refused(_use(override), cause, _SET_ADVICE)
 
     # Both the override and the file may use the short form of a deployment.
     if location == DEPLOYMENT and not text.lstrip().startswith("{"):
@@ -145,16 +146,17 @@ def _parse_value(text: str, location: Location, override: str) -> Any:
     problem = "the value is missing"
     if stripped:
         try:
-            refuse_excessive_aliases(text, f"use --set {override:.60}")
+            refuse_excessive_aliases(text, f"{_use(override):.70}")
             return scalars_as_text_parser().load(text)
         except PARSER_ERRORS:
             if is_text_field(location):  # Only the first word of the text is in quotes.
                 return stripped
-            problem = f"{text:.60} is not YAML"
+            shown = redact_argument(override).partition("=")[2]
+            problem = f"{shown:.60} is not YAML"
 
     field, _, _ = override.partition("=")
     cause = f"{field}: {problem}{_allowed_values_hint(location)}"
-    raise Refused(f"use --set {override}", cause, _SET_ADVICE)
+    raise Refused(_use(override), cause, _SET_ADVICE)
 
 
 def _require_child(branch: Any, key: int | str, override: str) -> Any:
@@ -167,8 +169,13 @@ def _require_child(branch: Any, key: int | str, override: str) -> Any:
             return branch[key]
         cause = f"there is no {key}: the list has length {len(branch)}, counted from 0"
     else:
-        cause = f"there is no {key}: {branch!r:.60} has no fields"
-    raise Refused(f"use --set {override}", cause, "lab experiments fields lists every field")
+        cause = f"there is no {key}: {redact_argument(repr(branch)):.60} has no fields"
+    raise Refused(_use(override), cause, "lab experiments fields lists every field")
+
+
+def _use(override: str) -> str:
+    """Return what an error says was tried."""
+    return f"use --set {redact_argument(override)}"
 
 
 def _allowed_values_hint(location: Location) -> str:

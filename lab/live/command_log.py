@@ -18,6 +18,7 @@ from pathlib import Path
 
 from lab import __version__
 from lab.core.paths import cache
+from lab.core.redaction import redact_argument
 from lab.live.masking import mask_secrets
 
 FILES_KEPT_PER_COMMAND = 50
@@ -70,6 +71,7 @@ def open_log(arguments: Sequence[str]) -> Path | None:
 
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
+        path.parent.chmod(0o700)  # The logs quote the user's files, so no one else may read them.
         _delete_old_logs(command)
     except OSError:
         return None
@@ -91,8 +93,11 @@ def _command_name(arguments: Sequence[str]) -> str:
 
 
 def _format_preamble(command: str, arguments: Sequence[str], now: datetime) -> str:
-    # The arguments of `lab shipper` configure a user's deployment, and can hold secrets.
-    safe_arguments = mask_secrets(arguments) if command == "shipper" else arguments
+    # Each `--set` of `lab shipper` configures a user's deployment, and can hold a secret.
+    if command == "shipper":
+        safe_arguments = mask_secrets(arguments)
+    else:
+        safe_arguments = [redact_argument(argument) for argument in arguments]
     command_line = shlex.join(["lab", *safe_arguments])
     context = f"{now:%Y-%m-%d %H:%M:%S} UTC, in {Path.cwd()}, lab {__version__}, {sys.executable}"
     return f"{command_line}\n{context}\n"
@@ -126,7 +131,8 @@ def last_failed_command_log() -> Path | None:
     """Return the newest log that ends with an exit code other than 0, if there is one."""
     paths = log_folder().glob("*.log")
     for path in sorted(paths, key=lambda path: path.stat().st_mtime, reverse=True):
-        text = path.read_text(encoding="utf-8").rstrip()
+        # A full disk or a kill can cut a log within a character.
+        text = path.read_text(encoding="utf-8", errors="replace").rstrip()
         exit_code = re.search(rf"{_EXIT_CODE_LABEL} (\d+)$", text)
         if exit_code and exit_code[1] != "0":
             return path

@@ -4,6 +4,8 @@ import re
 from collections.abc import Sequence
 from itertools import pairwise
 
+from lab.core.redaction import redact_argument, redact_url_passwords
+
 _DESTINATION_LOGIN = re.compile(
     r"""
     ^(?P<before_login>
@@ -14,13 +16,6 @@ _DESTINATION_LOGIN = re.compile(
     .*@                 # the login, up to the last "@", since a password can contain any character
     """,
     re.VERBOSE | re.DOTALL,
-)
-_URL_PASSWORD = re.compile(
-    r"""
-    (?P<before_password>://[^/:@]*:)    # the user, such as "://me:"
-    [^/]*@                              # the password, up to the last "@" before the path
-    """,
-    re.VERBOSE,
 )
 _SET_VALUE = re.compile(r"^(?P<key>(?:--set=)?[^=]*=).*", re.DOTALL)
 
@@ -38,15 +33,18 @@ def mask_secrets(arguments: Sequence[str]) -> list[str]:
 
 def _mask_argument(argument: str, previous: str) -> str:
     """Mask one argument. An option's value follows either an "=" or the `previous` argument."""
-    if previous == "--destination" or argument.startswith("--destination="):
+    is_destination = previous == "--destination" or argument.startswith("--destination=")
+    if is_destination:
         argument = _mask_destination(argument)
 
     # A URL's password goes first, so that an "=" in it is not taken for the end of a key.
-    argument = _URL_PASSWORD.sub(r"\g<before_password>***@", argument)
+    argument = redact_url_passwords(argument)
 
     if previous == "--set" or argument.startswith("--set="):
-        argument = _SET_VALUE.sub(r"\g<key>***", argument)
-    return argument
+        return _SET_VALUE.sub(r"\g<key>***", argument)
+    if is_destination:
+        return argument
+    return redact_argument(argument)  # A mistyped option, such as --set-string, can have one too.
 
 
 def _mask_destination(destination: str) -> str:

@@ -151,16 +151,17 @@ def _refuse_crashing_container(
 
     waiting = status["state"].get("waiting", {})
     if waiting.get("reason") in _PERMANENT_WAITING_REASONS:
-        cause = f"the container {name} has {waiting['reason']}: {waiting.get('message', '')}"
+        message = deployment.redact_log(waiting.get("message", ""))
+        cause = f"the container {name} has {waiting['reason']}: {message}"
         advice = "correct its image or its references, and run again"
-        raise Refused(tried, deployment.redact(cause), advice)
+        raise Refused(tried, cause, advice)
 
     if not _has_crashed_after_restart(status):
         return
 
     last_exit = _last_exit(status)
     log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name)
-    log = deployment.redact(log or last_exit.get("message", ""))
+    log = deployment.redact_log(log or last_exit.get("message", ""))
     cause = f"the container {name} {_describe_exit(last_exit, log)}"
     if last_exit.get("reason") == "OOMKilled":
         raise Refused(tried, cause, "raise its memory limit, and run again")
@@ -181,7 +182,7 @@ def quoted_deployment_log(kube: Kube, deployment: Deployment) -> str:
     for pod in pods_of(kube, deployment):
         log = _request_log(kube, workload.namespace, pod["metadata"]["name"], workload.container)
         if log:
-            return quoted_log(deployment.redact(log))
+            return quoted_log(deployment.redact_log(log))
     return quoted_log("")
 
 
@@ -189,7 +190,7 @@ def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
     """Return the end of the shipper's log in one pod without secrets, or "" if it is unreadable."""
     workload = deployment.workload
     log = _request_log(kube, workload.namespace, pod, workload.container) or ""
-    return "\n".join(_last_lines(deployment.redact(log)))
+    return "\n".join(_last_lines(deployment.redact_log(log)))
 
 
 def stock_shipper_log(kube: Kube, container: ShipperContainer) -> str:

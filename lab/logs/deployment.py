@@ -8,12 +8,13 @@ Kubernetes kind of that name; it usually holds a DaemonSet.
 A *wrapper* is a file of Flux, Argo CD, helmfile or kustomize that names a chart and its values.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from pydantic import Field
 
+from lab.core.redaction import redact, redact_log
 from lab.core.strict import Strict
 
 Object = dict[str, Any]
@@ -224,10 +225,5 @@ class Deployment:
     def redact(self, text: str) -> str:
         return redact(text, self.secrets)
 
-
-def redact(text: str, secrets: Iterable[str]) -> str:
-    """Return the text with `***` in place of each secret."""
-    # The longest secret goes first, because it may contain a shorter one.
-    for secret in sorted(filter(None, secrets), key=len, reverse=True):
-        text = text.replace(secret, "***")
-    return text
+    def redact_log(self, text: str) -> str:
+        return redact_log(text, self.secrets)

@@ -266,7 +266,7 @@ def _creation_error(deployment: Deployment, item: Object, error: Unavailable) ->
     # The server's message is shortened, so it may end in a part of a secret, which `redact` would
     # not recognise. For a Secret, only the status is shown.
     status = error.cause.partition(" ")[0]  # The cause starts with the HTTP status, such as 422.
-    answer = status if item["kind"] == "Secret" else deployment.redact(error.cause)
+    answer = status if item["kind"] == "Secret" else deployment.redact_log(error.cause)
 
     # A status from 400 to 499 means that the object is wrong.
     error_type = Refused if status.startswith("4") else Unavailable
@@ -331,7 +331,8 @@ def _last_warning(kube: Kube, deployment: Deployment) -> str:
     last = max(
         warnings, key=lambda event: str(event.get("lastTimestamp") or event.get("eventTime"))
     )
-    return deployment.redact(f"; Kubernetes reports {last.get('reason')}: {last.get('message')}")
+    message = deployment.redact_log(str(last.get("message")))
+    return f"; Kubernetes reports {last.get('reason')}: {message}"
 
 
 def _delete_objects(cluster: TargetCluster, kube: Kube, names: Sequence[ObjectName]) -> None:

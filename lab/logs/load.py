@@ -13,6 +13,7 @@ from typing import TypeVar
 from lab.adapters import shell
 from lab.adapters.kubeconfig import kubectl as installed_kubectl
 from lab.core.errors import Refused
+from lab.core.redaction import redact
 from lab.logs.deployment import (
     OTHER_PROGRAM,
     OWNER_LABEL,
@@ -22,7 +23,6 @@ from lab.logs.deployment import (
     Output,
     ShipperInput,
     ShipperWorkload,
-    redact,
 )
 from lab.logs.formats.relabeling import relabeling_routes
 from lab.logs.formats.settings import LogPath, OtherOutput, Settings
@@ -36,6 +36,7 @@ from lab.logs.inputs.coverage import Coverage, judge_inputs
 from lab.logs.inputs.credentials import (
     credentials_in_tree,
     inline_credentials,
+    passwords_in_assignments,
     secret_values,
     without_login,
 )
@@ -113,7 +114,7 @@ def adapt_draft(
     kafka_only: bool = False,
 ) -> Deployment:
     """Finish `load_deployment` for an input that has been read. The draft is changed."""
-    draft.secrets |= secret_values(draft)
+    draft.secrets |= secret_values(draft) | passwords_in_assignments(source.set_values)
     try:
         selection.remove_generated_objects(draft)
         assign_namespaces(draft, source.namespace)

@@ -101,7 +101,7 @@ def _advice_for_silent_deployment(deployment: Deployment) -> str:
 
 def _printable(deployment: Deployment, text: str, *, is_cut: bool) -> str:
     """Return the text without secrets, and with its control characters escaped."""
-    text = deployment.redact(text)
+    text = deployment.redact_log(text)
     if is_cut:
         # A cut text may end in a part of a secret, which `redact` would miss.
         longest_secret = max(map(len, deployment.secrets), default=0)

@@ -38,8 +38,6 @@ _COMPUTED = re.compile(
 """This matches a login that is complete only at run time."""
 _LOGIN_OR_SCHEME = re.compile(r"(?s)^.*@|^\s*[\w+.-]+://")  # "https://me:secret@" or "https://"
 _SHOWN_HOST_CHARACTERS_MAX = 100
-_PLACEHOLDER_LENGTH_MAX = 3
-"""A password up to this length is a placeholder, and hiding it would garble all output."""
 _ADDRESS_KEYS = (
     "host",
     "hosts",
@@ -308,6 +306,4 @@ def in_base64(text: str) -> str:
 
 def record_secrets(reader: Reader, *secrets: str) -> None:
     """Record values that must not appear in anything that the lab prints or stores."""
-    for secret in secrets:
-        if len(secret) > _PLACEHOLDER_LENGTH_MAX:
-            reader.settings.secrets.add(str(secret))
+    reader.settings.secrets.update(str(secret) for secret in secrets if secret)

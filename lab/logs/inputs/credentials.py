@@ -1,31 +1,17 @@
 """Finds the passwords and tokens in an input, so that no output of the lab shows them.
 
 A value counts as a credential if it is in a Secret, if its setting is named like one, or if it
-is in an `Authorization` header or in the login of a URL. `lab.logs.deployment.redact` hides them.
+is in an `Authorization` header or in the login of a URL. `lab.core.redaction` hides them.
 """
 
 import base64
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
+from lab.core.redaction import is_ordinary_word, is_secret_name
 from lab.logs.formats.text import strings
 from lab.logs.inputs.draft import Draft
-
-SECRET_LENGTH_MIN = 6
-"""Hiding shorter values, such as `true`, would garble messages."""
-
-CREDENTIAL_NAME = re.compile(
-    r"(?i)(?:pass(?:w(?:or)?d|phrase)?|pwd|secret|token"
-    r"|(?:api|access|private|shared|secret)[._-]?key)$"
-)
-"""This matches a name that holds a credential, such as sasl.password or API_KEY."""
-_OTHER_SECRET_NAME = re.compile(
-    r"(?i)(?:(?:licen[cs]e|account|master|app)[._-]?key|cloud[._-]?auth|credentials?)$"
-)
-"""These values are hidden too. They are listed apart, because other modules replace the value of a
-`CREDENTIAL_NAME` by a password of the lab."""
-_PLAIN_WORD = re.compile(r"[a-z]{1,11}")  # As in "enabled". A longer word may be a password.
 
 _SETTING = re.compile(
     r"(?<![\w.-])(?P<name>[\w.-]++)[\"']?"
@@ -35,6 +21,10 @@ _SETTING = re.compile(
 """This matches a name and its value in any format: `name: value`, `name("value")` and so on."""
 _INDIRECT_PREFIXES = ("$", "#{", "`", "/")
 """A value that starts like this is a variable or a path, and not the credential itself."""
+_NO_CREDENTIAL = re.compile(r"(?i)true|false|yes|no|on|off|null|none|[\s\"'|>{}\[\]()~=+-]*")
+"""This matches a switch, as in `use_token true`, and the syntax around an empty or a long value."""
+
+_SECRET_REFERENCE = re.compile(r"(?i)(?<!client)(?<!client[._-])secret=")
 
 _AUTHORIZATION = re.compile(
     r"(?i)(?:authorization[\"']?[ \t]*(?:=>|[:= \t])[ \t]*[\"']?"  # Either the header's name,
@@ -43,10 +33,9 @@ _AUTHORIZATION = re.compile(
     r"([\w.~+/=:-]+)"  # and then the token.
 )
 """This captures `abc` in `Authorization: Basic abc`, `authorization=abc` and `Bearer%20abc`."""
-_AUTHORIZATION_SCHEMES = ("bearer", "splunk", "apikey", "digest")
+_AUTHORIZATION_SCHEMES = ("basic", "bearer", "splunk", "apikey", "digest")
 """In "Authorization: Bearer ${TOKEN}", the scheme is captured in place of a token, and must not
-be hidden. "Basic" is shorter than `SECRET_LENGTH_MIN` anyway.
-"""
+be hidden."""
 _URL_PASSWORD = re.compile(r"://[^\s/:@]{1,200}:([^\s/@]{1,200})@")  # As in https://me:pw@host.
 
 
@@ -56,11 +45,11 @@ def inline_credentials(text: str) -> Iterator[str]:
         yield from _credentials_in_settings(line)
 
         for token in _AUTHORIZATION.findall(line):
-            if len(token) >= SECRET_LENGTH_MIN and token.lower() not in _AUTHORIZATION_SCHEMES:
+            if token.lower() not in _AUTHORIZATION_SCHEMES:
                 yield token
 
         for password in _URL_PASSWORD.findall(line):
-            if len(password) >= SECRET_LENGTH_MIN and "$" not in password:
+            if "$" not in password:
                 yield password
 
 
@@ -68,21 +57,26 @@ def _credentials_in_settings(line: str) -> Iterator[str]:
     position = 0
     while setting := _SETTING.search(line, position):
         value = setting["double"] or setting["single"] or setting["bare"]
-        if _is_secret_name(setting["name"]) and not value.startswith(_INDIRECT_PREFIXES):
+        is_credential = is_secret_name(setting["name"]) and not value.startswith(_INDIRECT_PREFIXES)
+        if is_credential and not _is_in_sentence(setting):
             yield from _forms_to_hide(value)
 
         # The value may be the name of the next setting, as in `Set password hunter2`.
         position = setting.end("name")
 
 
-def _is_secret_name(name: str) -> bool:
-    return bool(CREDENTIAL_NAME.search(name) or _OTHER_SECRET_NAME.search(name))
+def _is_in_sentence(setting: re.Match[str]) -> bool:
+    """Return whether a name and its value are two words of a comment: "the password is set"."""
+    words = setting.string[setting.end("name") :].split()
+    has_no_separator = words[0] == setting["bare"]
+    goes_on = len(words) > 1 and words[1][0].isalpha()
+    return has_no_separator and goes_on and is_ordinary_word(words[0])
 
 
 def _forms_to_hide(credential: str) -> list[str]:
-    """Return a credential, and its password if it is USER:PASSWORD, unless they are too short."""
+    """Return a credential, and its password if it is USER:PASSWORD."""
     password = credential.partition(":")[2]
-    return [form for form in (credential, password) if len(form) >= SECRET_LENGTH_MIN]
+    return [form for form in (credential, password) if not _NO_CREDENTIAL.fullmatch(form)]
 
 
 def credentials_in_tree(tree: Any) -> Iterator[str]:
@@ -95,8 +89,8 @@ def credentials_in_tree(tree: Any) -> Iterator[str]:
     elif isinstance(tree, dict):
         for key, value in tree.items():
             # A variable or a header is written as `{name: API_KEY, value: ...}`.
-            name = str(tree.get("name")) if key == "value" else key
-            if isinstance(value, str | int) and _is_secret_name(name):
+            name = str(tree.get("name") if key == "value" else key)
+            if isinstance(value, str | int) and is_secret_name(name):
                 yield from _forms_to_hide(str(value))
             elif isinstance(value, str) and name.lower().endswith("authorization"):
                 yield from inline_credentials(f"authorization: {value}")
@@ -119,7 +113,7 @@ def secret_values(draft: Draft) -> set[str]:
 
     hidden = set()
     for value in values:
-        if len(value.strip()) >= SECRET_LENGTH_MIN:
+        if value.strip():
             hidden |= {value.strip(), base64.b64encode(value.encode()).decode()}
     return hidden
 
@@ -127,8 +121,24 @@ def secret_values(draft: Draft) -> set[str]:
 def possible_secrets(values: Any) -> set[str]:
     """Return each text in a chart's values that may be secret, since any may go into a Secret."""
     texts = {text.strip() for text in strings(values)}
-    long_texts = {text for text in texts if len(text) >= SECRET_LENGTH_MIN}
-    return {text for text in long_texts if not _PLAIN_WORD.fullmatch(text)}
+    unusual = {text for text in texts if text and not is_ordinary_word(text)}
+    return unusual | set(credentials_in_tree(values))
+
+
+def credentials_in_assignments(assignments: Iterable[str]) -> set[str]:
+    """Return the values of `--set` whose names suggest a credential, as in `password=x`."""
+    settings = []
+    for entry in assignments:
+        # A comma may separate two settings, or be a part of one value.
+        for assignment in (entry, *entry.split(",")):
+            name, _, value = assignment.partition("=")
+            settings.append({name: value})
+    return set(credentials_in_tree(settings))
+
+
+def passwords_in_assignments(assignments: Iterable[str]) -> set[str]:
+    """Return `credentials_in_assignments`, but not the name of a Secret: `existingSecret=kafka`."""
+    return credentials_in_assignments(_SECRET_REFERENCE.sub("=", entry) for entry in assignments)
 
 
 def without_login(text: str) -> str:

@@ -7,9 +7,14 @@ import re
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.logs.deployment import redact
+from lab.core.redaction import redact_log
 from lab.logs.formats.yaml_files import yaml_config, yaml_documents
-from lab.logs.inputs.credentials import credentials_in_tree, possible_secrets, without_login
+from lab.logs.inputs.credentials import (
+    credentials_in_assignments,
+    credentials_in_tree,
+    possible_secrets,
+    without_login,
+)
 from lab.logs.inputs.manifests import shown_path
 from lab.logs.inputs.release import Release
 
@@ -37,7 +42,7 @@ _LINE_INDENT = " " * 9  # This sets Helm's further lines off from the lab's own 
 def helm_error(release: Release, stderr: str) -> Refused:
     """Return the error for a failed command of Helm, without any secret."""
     message = _QUOTED_VALUE.sub("...", _first_lines(stderr))[:_CHARACTERS_MAX]
-    message = redact(message, _secrets_of(release))
+    message = redact_log(message, _secrets_of(release))
 
     # The advice quotes no values, but the chart's URL may have a login there too.
     advice = without_login(_advice_for(release, stderr))
@@ -62,8 +67,8 @@ def _secrets_of(release: Release) -> set[str]:
 
 
 def _secrets_in_assignment(assignment: str) -> set[str]:
-    key, _, value = assignment.partition("=")
-    secrets = {*credentials_in_tree({key: value}), *possible_secrets(value)}
+    secrets = credentials_in_assignments([assignment])
+    secrets |= possible_secrets(assignment.partition("=")[2])
 
     # Helm splits `a=b,c=d` at the commas, so each piece can have its own value.
     first_piece, *later_pieces = assignment.split(",")

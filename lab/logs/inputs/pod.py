@@ -14,10 +14,10 @@ from itertools import permutations
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.core.image_names import with_default_tag
+from lab.core.redaction import CREDENTIAL_NAME
 from lab.logs.deployment import OWNER_LABEL, Object
 from lab.logs.formats.settings import Settings
 from lab.logs.inputs.container import Container, node_folder_volume
-from lab.logs.inputs.credentials import CREDENTIAL_NAME
 from lab.logs.inputs.draft import NODE_STATE_FOLDER, Draft, Key, containers, title
 from lab.logs.inputs.globs import is_within
 from lab.logs.inputs.selection import referenced_objects

@@ -10,9 +10,9 @@ import secrets
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from lab.core.redaction import CREDENTIAL_NAME
 from lab.logs.formats.roles import Role
 from lab.logs.formats.text import Text
-from lab.logs.inputs.credentials import CREDENTIAL_NAME
 from lab.logs.inputs.draft import Key, dns_label
 
 LAB_BROKER_HOST = "kafka.lab.svc.cluster.local"

@@ -14,11 +14,11 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
+from lab.core.redaction import CREDENTIAL_NAME
 from lab.logs.deployment import Object
 from lab.logs.formats.roles import ADDRESS_ROLES, Role, role_at
 from lab.logs.formats.text import Text, mistake
 from lab.logs.inputs.container import Container
-from lab.logs.inputs.credentials import CREDENTIAL_NAME
 from lab.logs.inputs.draft import Key
 from lab.logs.inputs.stand_in_values import (
     KNOWN_AT_RUN_TIME,
@@ -128,8 +128,7 @@ class ContainerVariables(DeclaredVariables):
 
     def _replace_secret(self, name: Text, role: Role, key: Key | None, real_value: str) -> str:
         self.chosen[name] = self._choose(name, role, key)
-        # A shorter password is a placeholder, and hiding it would garble all output.
-        if role == "password" and len(real_value) > 3:
+        if role == "password":
             self.replaced_passwords.add(real_value)
         return self.chosen[name].value
 

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from lab.core.errors import Refused
+from lab.core.redaction import redact_argument
 from lab.core.units import unit_of_name
 from lab.experiments.locations import parse_location
 from lab.logs.table import SHIPPERS
@@ -33,7 +34,8 @@ def parse_search(plan: StudyPlan, loader: ExperimentLoader, at_least: str | None
     varied, *further_varied = plan.varied
     if further_varied:
         advice = "compare values of another field with --arm"
-        raise Refused(f"use --vary {further_varied[0]}", "an edge search varies one field", advice)
+        tried = f"use --vary {redact_argument(further_varied[0])}"
+        raise Refused(tried, "an edge search varies one field", advice)
     field, axis = _parse_range(varied)
 
     arms = parse_variants((), plan.arms)
@@ -73,7 +75,7 @@ def _parse_range(varied: str) -> tuple[str, SearchAxis]:
             return field, SearchAxis(harmless, harmful)
 
     cause = "it is not FIELD=FROM..TO with two positive numbers and two dots"
-    raise Refused(f"use --vary {varied}", cause, "--vary outage_s=30s..5m")
+    raise Refused(f"use --vary {redact_argument(varied)}", cause, "--vary outage_s=30s..5m")
 
 
 def _parse_at_least(text: str, varied: str, field: str, axis: SearchAxis) -> float:

@@ -18,6 +18,7 @@ from dataclasses import dataclass, replace
 import numpy as np
 
 from lab.core.errors import Refused
+from lab.core.redaction import redact_argument
 from lab.experiments.locations import Location, parse_location
 
 SLUG_CHARACTERS_MAX = 200
@@ -191,13 +192,15 @@ def _parse_varied_field(text: str, used_fields: set[Location]) -> list[str]:
     is_well_formed = equals and field.strip() and all(values)
     if not is_well_formed or parse_location(field) in used_fields:
         cause = "it is not FIELD=VALUE,VALUE with each field once"
-        raise Refused(f"use --vary {text}", cause, "--vary consul.version=1.2.2,1.2.3")
+        raise Refused(
+            f"use --vary {redact_argument(text)}", cause, "--vary consul.version=1.2.2,1.2.3"
+        )
     return [f"{field}={value}" for value in values]
 
 
 def _parse_arm(text: str) -> Variant:
     """Turn `NAME: FIELD=VALUE ...` into a variant that has no varied field yet."""
-    tried = f"use --arm '{text}'"
+    tried = f"use --arm '{redact_argument(text)}'"
     example = "--arm 'no key: remedies.0.key=unchanged'"
 
     name, _, settings_text = text.partition(":")
@@ -211,14 +214,18 @@ def _parse_arm(text: str) -> Variant:
 
     for setting in settings:
         if not re.match("[^=]+=", setting):
-            cause = f"{setting!r} is not FIELD=VALUE; a value that contains a space needs quotes"
+            # A space in a password would make its end look like a setting.
+            shown = repr(setting) if redact_argument(text) == text else "a word"
+            cause = f"{shown} is not FIELD=VALUE; a value that contains a space needs quotes"
             raise Refused(tried, cause, example)
     return Variant(arm=name.strip(), arm_settings=tuple(settings))
 
 
 def _refuse_shared_folders(variants: Sequence[Variant]) -> None:
     slug_counts = Counter(variant.slug for variant in variants)
-    colliding = [variant.title for variant in variants if slug_counts[variant.slug] > 1]
+    colliding = [
+        redact_argument(variant.title) for variant in variants if slug_counts[variant.slug] > 1
+    ]
     if colliding:
         raise Refused(
             "tell the variants apart",

@@ -80,12 +80,12 @@ def test_no_password_is_stored_with_a_run(config):
     assert "accepts the user and the password" in facts
     assert "planted" not in facts
 
-    config.write_text(CONFIG.replace("name: kafka,", f'name: kafka, {LOGIN}: "${{PASSWORD}}",'))
+    config.write_text(CONFIG.replace("name: kafka,", f'name: kafka, {LOGIN}: "${{LOGIN}}",'))
     experiment = load_experiment(
         "cascade",
         [
             f"workload.deployment={config}",
-            "workload.deployment.set_values=[PASSWORD=planted-password]",
+            "workload.deployment.set_values=[LOGIN=planted-password]",
         ],
     )
     with pytest.raises(Refused, match="its value is a secret") as refusal:

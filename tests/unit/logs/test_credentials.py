@@ -80,5 +80,5 @@ def test_stored_command_has_no_value_of_set(source, stored):
         )
     ).map("".join)
 )
-def test_every_credential_is_a_long_part_of_the_text(text):
-    assert all(len(value) >= 6 and value in text for value in inline_credentials(text))
+def test_every_credential_is_a_part_of_the_text(text):
+    assert all(value and value in text for value in inline_credentials(text))

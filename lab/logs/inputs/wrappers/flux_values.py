@@ -12,10 +12,11 @@ import base64
 from dataclasses import dataclass
 
 from lab.core.errors import Refused
+from lab.core.redaction import CREDENTIAL_NAME
 from lab.logs.deployment import Object
 from lab.logs.formats.text import decode, section
 from lab.logs.formats.yaml_files import yaml_config
-from lab.logs.inputs.credentials import CREDENTIAL_NAME, possible_secrets
+from lab.logs.inputs.credentials import possible_secrets
 from lab.logs.inputs.manifests import YAML_SUFFIXES
 from lab.logs.inputs.release import Origin, Release, WrappedValues
 from lab.logs.inputs.wrappers.fields import Fields
@@ -92,12 +93,12 @@ class ValuesLoader:
         origin = Origin(reference.kind, reference.name, ("data", reference.values_key))
         file = WrappedValues(path="", label=label, text=text, origin=origin)
         if reference.kind == "Secret":
-            self._hide_in_messages(yaml_config(file))
+            self._hide_in_messages(possible_secrets(yaml_config(file)))
         self.release.values.append(file)
 
     def _add_single_value(self, reference: ValuesReference, text: str) -> None:
         if reference.kind == "Secret":
-            self._hide_in_messages([text])
+            self._hide_in_messages({text.strip()})
 
         is_quoted = len(text) > 1 and text[0] == text[-1] and text[0] in "'\""
         if is_quoted:
@@ -105,8 +106,8 @@ class ValuesLoader:
         else:
             self.release.settings.append(("--set", f"{reference.target_path}={text}"))
 
-    def _hide_in_messages(self, content: object) -> None:
-        self.renderer.secrets |= possible_secrets(content)
+    def _hide_in_messages(self, secrets: set[str]) -> None:
+        self.renderer.secrets |= secrets
         self.release.secrets |= self.renderer.secrets  # An error of Helm may quote any of them.
 
     def _unreadable_error(self, reference: ValuesReference, found: ObjectInFile | None) -> Refused:

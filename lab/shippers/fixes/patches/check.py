@@ -10,7 +10,8 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Object, ShipperInput, redact
+from lab.core.redaction import redact
+from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.tree import KeyPath
 from lab.logs.inputs.credentials import secret_values
 from lab.logs.inputs.draft import Draft

@@ -14,9 +14,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.logs.deployment import redact
+from lab.core.redaction import UNIQUE_LENGTH_MIN, redact
 from lab.logs.formats.text import TextFile, decode, section, strings
-from lab.logs.inputs.credentials import SECRET_LENGTH_MIN, credentials_in_tree, inline_credentials
+from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials
 from lab.logs.inputs.manifests import objects_in
 from lab.logs.inputs.overlay import exists
 
@@ -84,9 +84,10 @@ def _texts_to_hide(files: Sequence[ChangedFile], known_secrets: Iterable[str]) -
     for file in files:
         secrets |= _secrets_in(file.old_text) | _secrets_in(file.new_text)
 
-    # A diff may show only some lines of a secret, and a YAML block indents them.
+    # A diff may show only some lines of a secret, and a YAML block indents them. A short line,
+    # such as `end`, is syntax.
     lines = {line.strip() for secret in secrets for line in secret.splitlines()}
-    return secrets | {line for line in lines if len(line) >= SECRET_LENGTH_MIN}
+    return secrets | {line for line in lines if len(line) >= UNIQUE_LENGTH_MIN}
 
 
 def _redact_line(line: str, secrets: set[str]) -> str:
@@ -107,7 +108,7 @@ def _secrets_in(text: str) -> set[str]:
         secret_objects = [item for item in objects if item.get("kind") == "Secret"]
         for item in secret_objects:
             values = strings([section(item, "data"), section(item, "stringData")])
-            secrets.update(value for value in values if len(value.strip()) >= SECRET_LENGTH_MIN)
+            secrets.update(value.strip() for value in values)
     return secrets
 
 

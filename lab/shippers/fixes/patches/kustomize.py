@@ -23,6 +23,7 @@ import yaml
 from lab.core.errors import Refused
 from lab.logs.deployment import Object, ShipperInput
 from lab.logs.formats.text import strings
+from lab.logs.inputs.credentials import credentials_in_tree
 from lab.logs.inputs.draft import Draft, identity, new_object, pod_spec, text_field
 from lab.logs.inputs.manifests import draft_of_files, with_encoded_values
 from lab.logs.inputs.wrappers.kustomization import render_kustomization
@@ -31,7 +32,7 @@ from lab.logs.inputs.wrappers.repository import Repository
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.patches.names import guessed_names
-from lab.shippers.fixes.patches.secrets import has_secret, secrets_to_keep_out
+from lab.shippers.fixes.patches.secrets import config_credentials, has_secret, secrets_to_keep_out
 from lab.shippers.fixes.text.yaml_text import edit_yaml
 
 RENDERED_FILE = "rendered.yaml"
@@ -79,7 +80,9 @@ def kustomize_patch(
             guards.append(_guard(selector))
 
     contents = {file.name: file.content for file in files}
-    _refuse_secrets(contents, secrets_to_keep_out(source, original, config), original.label)
+    # All of these files are new, so even a password of a values file would reach a new place.
+    secrets = secrets_to_keep_out(source, original, config) | config_credentials(config)
+    _refuse_secrets(contents, secrets, original.label)
 
     folder = unused_path(f"{original.name}-fix")
     changes = {folder / "kustomization.yaml": _kustomization_text(files, guards)}
@@ -87,7 +90,8 @@ def kustomize_patch(
 
 
 def _refuse_secrets(contents: Object, secrets: Collection[str], label: str) -> None:
-    if any(has_secret(text, secrets) for text in strings(contents)):
+    has_named_secret = not set(credentials_in_tree(contents)).isdisjoint(secrets)
+    if has_named_secret or any(has_secret(text, secrets) for text in strings(contents)):
         raise Refused(
             f"patch {label}",
             "only a kustomize patch can express the edits, "

@@ -15,7 +15,8 @@ from pathlib import Path
 
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
-from lab.logs.deployment import ShipperInput, redact
+from lab.core.redaction import redact
+from lab.logs.deployment import ShipperInput
 from lab.logs.inputs.credentials import secret_values
 from lab.logs.inputs.detect import read_input
 from lab.logs.inputs.draft import Draft

@@ -144,7 +144,8 @@ def _patch_user_files(check: PatchCheck, edits: Sequence[Edit]) -> EditedInput:
     secrets = secrets_to_keep_out(original.source, original.draft, original.config)
     for path, text in changes.items():
         old_text = read_exact(path) if path.exists() else ""
-        if has_secret(text, [secret for secret in secrets if secret not in old_text]):
+        new_secrets = [secret for secret in secrets if not has_secret(old_text, [secret])]
+        if has_secret(text, new_secrets):
             raise NotExpressible(f"the edits would copy a secret into {shown_path(path)}")
 
     notes = [

@@ -4,11 +4,15 @@ A patch is meant to be committed. A password that today comes from a Secret, a p
 not reach the repository that way.
 """
 
-import re
 from collections.abc import Iterable
 
+from lab.core.redaction import UNIQUE_LENGTH_MIN, as_whole_word, is_ordinary_word
 from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials, secret_values
+from lab.logs.inputs.credentials import (
+    credentials_in_assignments,
+    inline_credentials,
+    secret_values,
+)
 from lab.logs.inputs.draft import Draft
 from lab.shippers.fixes.config import ShipperConfig
 
@@ -22,7 +26,7 @@ def config_credentials(config: ShipperConfig) -> set[str]:
 
 def secrets_to_keep_out(source: ShipperInput, draft: Draft, config: ShipperConfig) -> set[str]:
     """Return the values of Secrets, and the credentials that none of the user's plain files has."""
-    secrets = draft.secrets | secret_values(draft) | _credentials_in_set_options(source)
+    secrets = draft.secrets | secret_values(draft) | credentials_in_assignments(source.set_values)
     configs_in_secrets = _config_texts_in_secrets(config)
 
     credentials = config_credentials(config)
@@ -48,21 +52,17 @@ def _config_texts_in_secrets(config: ShipperConfig) -> set[str]:
     return {file.text.strip() for file in config.files if file.path in paths}
 
 
-def _credentials_in_set_options(source: ShipperInput) -> set[str]:
-    """Return the values of the options whose names suggest a credential, as in `password=x`."""
-    settings = []
-    for entry in source.set_values:
-        # A comma may separate two settings, or be a part of one value.
-        for assignment in (entry, *entry.split(",")):
-            name, _, value = assignment.partition("=")
-            settings.append({name: value})
-    return set(credentials_in_tree(settings))
-
-
 def has_secret(text: str, secrets: Iterable[str]) -> bool:
-    """Return whether a text has a secret as a whole word: `elastic` is not in `elasticsearch`."""
-    return any(
-        re.search(rf"(?<![A-Za-z0-9]){re.escape(secret)}(?![A-Za-z0-9])", text)
-        for secret in secrets
-        if secret in text
-    )
+    """Return whether a text has a secret as a whole word: `elastic` is not in `elasticsearch`.
+
+    A short one, such as a Secret's `1`, counts only as a credential's value. Any config has it.
+    """
+    credentials = set(inline_credentials(text))
+    for secret in secrets:
+        if len(secret) < UNIQUE_LENGTH_MIN and is_ordinary_word(secret):
+            is_found = secret in credentials
+        else:
+            is_found = secret in text and bool(as_whole_word(secret).search(text))
+        if is_found:
+            return True
+    return False
