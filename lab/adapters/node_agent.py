@@ -1,68 +1,25 @@
 """Connects to the node agent (`lab.agent`), which runs in a container next to kind's nodes.
 
-Each process of the lab has its own *session* in that container, which is a `docker exec` of the
-agent. When the process ends for any reason, the engine closes the session's input, and the agent
-undoes the faults that the process has injected.
-
-The container has only Python. A session gets the agent's code as its first line of input, so the
-agent always matches the version of its client.
+Each process of the lab has its own session in that container (`lab.adapters.agent_container`). When
+the process ends for any reason, the agent undoes the faults that the process has injected.
 """
 
-import contextlib
-import io
-import socket
 import threading
-import zipfile
-from base64 import b64encode
-from functools import cache
-from hashlib import sha256
 from pathlib import Path
 from typing import Any
 from uuid import uuid4
 
-from docker.utils.socket import STDOUT, frames_iter
-
+from lab.adapters.agent_container import PYTHON_COMMAND, ProgramSession, packed_code
 from lab.adapters.docker import Docker
-from lab.adapters.rpc_client import RpcClient, timeout_error
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S
-from lab.core.errors import Unavailable
 
-BOOTSTRAP_SCRIPT = """
-import base64, io, os, runpy, sys, zipfile
-digest, program = sys.stdin.readline().split()
-folder = os.path.join(os.environ.get("TMPDIR", "/tmp"), f"lab-agent-{digest}")
-if not os.path.isdir(folder):
-    zipfile.ZipFile(io.BytesIO(base64.b64decode(program))).extractall(f"{folder}.{os.getpid()}")
-    try:
-        os.rename(f"{folder}.{os.getpid()}", folder)
-    except OSError:  # Another session was quicker.
-        pass
-sys.path.insert(0, folder)
-runpy.run_module("agent", run_name="__main__")
-"""
-"""This script unpacks the line of `packed_agent_code`, once per version, and runs the agent."""
-
-SESSION_COMMAND = ("python3", "-S", "-c", BOOTSTRAP_SCRIPT, uuid4().hex)
+SESSION_COMMAND = (*PYTHON_COMMAND, uuid4().hex)
 """The last argument identifies this process, whose sessions share the lock and the undo files."""
 
-ALIVE_CHECK_TIMEOUT_S = 0.5
-"""An idle Docker daemon reports within milliseconds whether the agent has exited."""
-_STDERR_TAIL_BYTES = 500
 
-
-@cache
 def packed_agent_code() -> bytes:
-    """Pack `lab.agent` into one line, which has a hash and a zip file in base64."""
-    agent_folder = Path(__file__).parents[1] / "agent"
-    buffer = io.BytesIO()
-    with zipfile.ZipFile(buffer, "w", zipfile.ZIP_DEFLATED) as archive:
-        for file in sorted(agent_folder.glob("*.py")):
-            # A bare ZipInfo has a fixed date, so the hash depends only on the code.
-            archive.writestr(zipfile.ZipInfo(f"agent/{file.name}"), file.read_bytes())
-
-    zipped = buffer.getvalue()
-    digest = sha256(zipped).hexdigest()[:16]
-    return digest.encode() + b" " + b64encode(zipped) + b"\n"
+    """Return `lab.agent` as the first line of a session's input."""
+    return packed_code(Path(__file__).parents[1] / "agent")
 
 
 class NodeAgent:
@@ -74,12 +31,12 @@ class NodeAgent:
     def __init__(self, docker: Docker) -> None:
         self._docker = docker
         self._lock = threading.Lock()
-        self._session: _AgentSession | None = None
+        self._session: ProgramSession | None = None
 
     def __call__(self, command: str, /, *, within_s: float = REPLY_TIMEOUT_S, **params: Any) -> Any:
         with self._lock:
             if self._session is None or self._session.client.closed:
-                self._session = _AgentSession(self._docker)
+                self._session = ProgramSession(self._docker, SESSION_COMMAND, packed_agent_code())
             session = self._session
         return session.send_and_wait({COMMAND_KEY: command, **params}, within_s)
 
@@ -89,64 +46,3 @@ class NodeAgent:
             if self._session is not None:
                 self._session.close()
             self._session = None
-
-
-class _AgentSession:
-    """Runs the agent in its container, and passes its output to `client` in a thread."""
-
-    def __init__(self, docker: Docker) -> None:
-        self._docker = docker
-        self._socket, self._exec_id = docker.exec_attached(docker.ensure_agent(), SESSION_COMMAND)
-        self._socket.sendall(packed_agent_code())
-
-        self._write_lock = threading.Lock()
-        self.client = RpcClient(self._send_line)
-        threading.Thread(target=self._read_replies, name="node agent", daemon=True).start()
-
-    def send_and_wait(self, request: dict[str, Any], within_s: float) -> Any:
-        reply = self.client.submit(request)
-        try:
-            return reply.result(within_s)
-        except TimeoutError as error:
-            reply.cancel()
-
-            # If the agent has exited, the next command must start another. The engine may be slow
-            # too, so the check runs in a thread.
-            check = threading.Thread(
-                target=self._notice_exit, name="check the node agent", daemon=True
-            )
-            check.start()
-            check.join(ALIVE_CHECK_TIMEOUT_S)
-            raise timeout_error(request[COMMAND_KEY], within_s) from error
-
-    def close(self) -> None:
-        self.client.closed = True
-        # Closing the socket would have no effect while another thread reads from it.
-        with contextlib.suppress(OSError):  # The agent may have exited already.
-            self._socket.shutdown(socket.SHUT_RDWR)
-
-    def _send_line(self, line: bytes) -> None:
-        with self._write_lock:
-            self._socket.sendall(line)
-
-    def _notice_exit(self) -> None:
-        """Mark the client as closed if the engine says that the agent is no longer running."""
-        with contextlib.suppress(Unavailable):
-            if not self.client.closed and not self._docker.exec_is_running(self._exec_id):
-                self.client.closed = True
-
-    def _read_replies(self) -> None:
-        """Read until the agent exits, and then fail the pending requests with its last errors."""
-        errors = b""
-        try:
-            frames = frames_iter(self._socket, tty=False)  # type: ignore[no-untyped-call]
-            for stream, received in frames:
-                if stream == STDOUT:
-                    self.client.feed(received)
-                else:
-                    errors = (errors + received)[-_STDERR_TAIL_BYTES:]
-        except (OSError, ValueError) as error:
-            errors += str(error).encode()
-
-        self.client.end(errors.decode(errors="replace"))
-        self._socket.close()
