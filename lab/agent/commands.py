@@ -21,7 +21,7 @@ from typing import Any
 
 from . import files, machine, nodes, priority, processes, routes, runtimes, service_logs, sockets
 from .client_lock import ClientLock
-from .consul_agents import ConsulAgents, agent_name
+from .consul_agents import ConsulAgents, agent_name, gossip_address
 from .consul_logs import ConsulLogs
 from .delays import Delays
 from .failure import CommandFailed
@@ -191,6 +191,10 @@ class Handlers:
     def dropped_messages(self, node: str) -> int:
         return self._consul_logs.count_dropped_messages(self._node(node).root)
 
+    @command()
+    def dropped_deaths(self, node: str) -> int:
+        return self._consul_logs.count_dropped_deaths(self._node(node).root)
+
     @command(on_existing=True, skip_on_exit=True)
     def container_log(
         self, node: str, pod: str, container: str, since_utc_s: float, bytes_max: int
@@ -208,6 +212,11 @@ class Handlers:
     @command(on_existing=True, merge=_concatenate_lists)
     def consul_agents(self) -> list[str]:
         return list(self._consul_agents.running())
+
+    @command()
+    def gossip_addresses(self, nodes: Sequence[str]) -> list[str]:
+        addresses = {gossip_address(process.pid) for process in self._find_program(nodes, "consul")}
+        return sorted(address for address in addresses if address)
 
     @command(on_existing=True, merge=sum)
     def count_connections(self, nodes: Sequence[str], program: str, port: int) -> int:

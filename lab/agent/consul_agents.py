@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
+from .priority import LAB_ADDRESS_PREFIX
 from .processes import PROC, all_pids, cmdline, read_proc_file
 
 RECHECK_DURATION_S = 10.0
@@ -16,9 +17,20 @@ seconds before it becomes Consul."""
 
 
 def agent_name(pid: int, proc: Path = PROC) -> str | None:
-    """Return NAME from the option `-node=NAME` of a process. As in Consul, the last one wins."""
+    """Return NAME from the option `-node=NAME` of a process."""
+    return _option(pid, "node", proc)
+
+
+def gossip_address(pid: int, proc: Path = PROC) -> str | None:
+    """Return the address on which a Consul process gossips, if that is one of the lab's."""
+    address = _option(pid, "bind", proc)
+    return address if address and address.startswith(LAB_ADDRESS_PREFIX) else None
+
+
+def _option(pid: int, name: str, proc: Path) -> str | None:
+    """Return the value of an option of a process. As in Consul, the last one wins."""
     for argument in reversed(cmdline(pid, proc)):
-        if argument.lstrip("-").startswith("node="):
+        if argument.lstrip("-").startswith(f"{name}="):
             return argument.partition("=")[2]
     return None
 

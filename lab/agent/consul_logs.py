@@ -22,6 +22,8 @@ _COMPRESSED_SUFFIXES: Final = (".gz", ".tmp")
 _DROPPED_MESSAGE_TEXT: Final = b"handler queue full, dropping message"
 """This text is from net.go in hashicorp/memberlist, both before and after its queue was replaced in
 August 2018."""
+_DROPPED_DEATH_TEXT: Final = _DROPPED_MESSAGE_TEXT + b" (5)"
+"""The number is the message's type."""
 
 
 class ConsulLogs:
@@ -32,6 +34,7 @@ class ConsulLogs:
         self._offsets: dict[tuple[str, int], int] = {}
         """The bytes read from each log, by its folder and inode, which survive a rotation."""
         self._dropped_by_root: Counter[Path] = Counter()
+        self._dropped_deaths_by_root: Counter[Path] = Counter()
 
     def count_dropped_messages(self, root: Path) -> int:
         """Read what the logs under a node's `root` have gained, and return that node's total.
@@ -52,7 +55,13 @@ class ConsulLogs:
                 if not file.endswith(_COMPRESSED_SUFFIXES):
                     new_lines = self._read_new_lines(file, root)
                     self._dropped_by_root[root] += new_lines.count(_DROPPED_MESSAGE_TEXT)
+                    self._dropped_deaths_by_root[root] += new_lines.count(_DROPPED_DEATH_TEXT)
             return self._dropped_by_root[root]
+
+    def count_dropped_deaths(self, root: Path) -> int:
+        """Return those of `count_dropped_messages` that reported the death of a member."""
+        self.count_dropped_messages(root)
+        return self._dropped_deaths_by_root[root]
 
     def _read_new_lines(self, file: str, root: Path) -> bytes:
         """Return the complete lines that a log has gained, or nothing if the log is gone."""

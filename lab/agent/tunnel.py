@@ -27,8 +27,8 @@ FRAME_HEADER = struct.Struct("!IHI")
 CHUNK_BYTES = 65_536
 LOOPBACK = "127.0.0.1"
 CONNECTIONS_MAX = 10_240
-"""`cascade` opens 2,000 connections, and `workload.watches` allows 10,000. This is also the highest
-limit that every macOS accepts."""
+"""`rehearsal` opens 2,000 connections, and `workload.watches` allows 10,000. This is also the
+highest limit that every macOS accepts."""
 
 HostAndPort = tuple[str, int]
 

@@ -12,6 +12,7 @@ from lab.checkers.consul_reads import agent_reads
 from lab.checkers.links.nodes_not_ready import nodes_not_ready_since
 from lab.checkers.links.pods_evicted import count_original_pods
 from lab.checkers.members import gone_members, gone_share, steady_pool_size
+from lab.checkers.poison import Poison
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import timed_values
@@ -21,6 +22,7 @@ LOST_NODES_MIN = 2  # Several nodes become NotReady.
 EVICTED_SHARE_MIN = 0.25  # A quarter of the pods is evicted, not counting replacements.
 READ_P99_RATIO_MIN = 10.0  # Reads from Consul take ten times as long.
 GONE_MEMBERS_SHARE_MIN = 0.25  # A quarter of the members drops out of the gossip pool.
+# In a run with a stand-in for the rest of the pool, a poisoned pool meets that last claim too.
 
 
 class Claims(VerdictPart):
@@ -64,12 +66,19 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
 
     pool_size = steady_pool_size(history, times)
     members_gone_share = len(gone_members(history, times)) / pool_size if pool_size else None
+    gone_share_at_once = _peak_gone_share_above_baseline(history, times)
+    is_gossip_hit = members_gone_share is not None and members_gone_share >= GONE_MEMBERS_SHARE_MIN
+
+    # Once a stand-in's members come, the lab no longer follows single members.
+    if poison := Poison.from_history(history, times):
+        members_gone_share = gone_share_at_once = None
+        is_gossip_hit = is_gossip_hit or poison.began_at_s() is not None
 
     minimums_reached = [
         lost_nodes >= LOST_NODES_MIN,
         evicted_share >= EVICTED_SHARE_MIN,
         p99_ratio is not None and p99_ratio >= READ_P99_RATIO_MIN,
-        members_gone_share is not None and members_gone_share >= GONE_MEMBERS_SHARE_MIN,
+        is_gossip_hit,
     ]
     return Claims(
         nodes_not_ready_after_release=lost_nodes,
@@ -78,7 +87,7 @@ def compute_claims(history: History, times: RunTimes) -> Claims:
         agent_read_ms_p99_after_release=later_ms,
         agent_read_p99_ratio=p99_ratio,
         members_gone_share=members_gone_share,
-        members_gone_share_at_once=_peak_gone_share_above_baseline(history, times),
+        members_gone_share_at_once=gone_share_at_once,
         met=all(minimums_reached),
     )
 

@@ -17,8 +17,9 @@ from operator import attrgetter, itemgetter
 from statistics import median_low
 
 from lab.checkers.periods import Period, PeriodCounter
+from lab.checkers.poison import first_arrival_at_s
 from lab.checkers.run_times import RunTimes
-from lab.checkers.series import steady_values
+from lab.checkers.series import samples_between, steady_values
 from lab.core.agents import pod_of_member
 from lab.history.history import Event, History, Sample
 from lab.history.pod_changes import PodChange, find_pod_changes
@@ -55,6 +56,13 @@ def steady_pool_size(history: History, times: RunTimes) -> int:
     """Return the median number of members alive in the steady phase, or 0 without samples."""
     alive = steady_values(history.samples("members_alive"), times)
     return int(median_low(alive)) if alive else 0
+
+
+def samples_of_real_pool(history: History, series: str) -> Sequence[Sample]:
+    """Return the samples of a count of members, until it includes those of a stand-in."""
+    first_arrival_s = first_arrival_at_s(history)
+    samples = history.samples(series)
+    return samples if first_arrival_s is None else samples_between(samples, 0, first_arrival_s)
 
 
 def member_changes(history: History) -> Iterator[ChangeWithCause]:
@@ -129,7 +137,7 @@ def _gone_counts(history: History) -> Iterator[Sample]:
     zero_departures = [Sample(at_s=0.0, value=0.0)]
     left_counts = history.samples("members_left") or zero_departures
 
-    for failed in history.samples("members_failed"):
+    for failed in samples_of_real_pool(history, "members_failed"):
         left = _latest_value(left_counts, until_s=failed.at_s + SAMPLE_TIME_TOLERANCE_S)
         if failed.value is None or left is None:
             yield Sample(failed.at_s, None)

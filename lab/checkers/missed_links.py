@@ -59,6 +59,8 @@ ADVICE = {
     METASTABLE_LINK: "lower metastable_after_s, or raise workload.watches",
 }
 """What to try for each link, if the run shows no more specific cause."""
+MORE_MEMBERS = "lower shape.consul_cap_multiple, or raise rest_of_pool.members_per_s"
+ADVICE_WITH_STAND_IN = ADVICE | dict.fromkeys(LINKS_OF_RETURNING_NODES, MORE_MEMBERS)
 
 
 def explain_missed_links(run: MeasuredRun) -> list[str]:
@@ -100,7 +102,9 @@ def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
         if explanation := explain(run, result.link):
             return explanation
 
-    clauses = (result.reason, ADVICE.get(result.link))
+    has_stand_in = run.history.should_have("stand_in_members_total")
+    advice = ADVICE_WITH_STAND_IN if has_stand_in else ADVICE
+    clauses = (result.reason, advice.get(result.link))
     return "; ".join(clause for clause in clauses if clause)
 
 

@@ -216,7 +216,11 @@ def _observations(history: History, series: str, samples: Samples) -> list[Sampl
         asked = [sample for sample in samples if sample.asked]
         return [sample for sample in asked if sample.reason_code != ReasonCode.PROBE_FAILED]
 
-    present = [sample for sample in samples if sample.value is not None]
+    present = [
+        sample
+        for sample in samples
+        if sample.value is not None or sample.reason_code == ReasonCode.TOO_SLOW
+    ]
     if WATCHING_PROBES.intersection(definition.probes):
         for begin_s, end_s in stale_periods(history):
             present = [sample for sample in present if not begin_s < sample.at_s <= end_s]

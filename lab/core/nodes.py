@@ -320,6 +320,14 @@ class Nodes:
         """Return the number of gossip messages that the Consul agents on a node have dropped."""
         return self.send_to(node, Handlers.dropped_messages)
 
+    def dropped_deaths(self, node: str) -> int:
+        """Return how many of the dropped messages reported the death of a member."""
+        return self.send_to(node, Handlers.dropped_deaths)
+
+    def gossip_addresses(self, nodes: Sequence[str]) -> list[str]:
+        """Return the addresses of the Consul agents and servers that run in these kind nodes."""
+        return self.send(Handlers.gossip_addresses, self._ids_of(nodes))
+
     def count_connections(self, nodes: Sequence[str], program: str, port: int) -> int:
         """Count the open TCP connections that a program has accepted on a port, in all pods."""
         return self.send(Handlers.count_connections, self._ids_of(nodes), program, port)

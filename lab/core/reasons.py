@@ -18,6 +18,7 @@ class ReasonCode(StrEnum):
     PROBE_FAILED = "probe_failed"
     STOPPED_EARLY = "stopped_early"
     TIMED_OUT = "timed_out"
+    TOO_SLOW = "too_slow"  # The request timed out, and that is the result of the measurement.
     REFUSED = "refused"
     DISCONNECTED = "disconnected"
     OTHER = "other"

@@ -12,7 +12,12 @@ from lab.report.run.state import RunState
 
 UNKNOWN = "?"
 
-_MEMBER_SERIES = {"alive": "members_alive", "failed": "members_failed", "left": "members_left"}
+_MEMBER_SERIES = {
+    "alive": "members_alive",
+    "of them gone": "gossip_phantoms",
+    "failed": "members_failed",
+    "left": "members_left",
+}
 _FULLEST_POD_BACKLOG = ("log_backlog_bytes_max", "pod-max")
 _RESPONSE_TIME_UNIT = "answer ms"  # Like "ms", but `number` shows a time-out as ">10 s".
 

@@ -205,12 +205,19 @@ def _consul_load_notes(experiment: Experiment) -> Iterator[str]:
             f"{watched} open at the Consul servers."
         )
 
+    if members := experiment.rest_of_pool.members:
+        yield (
+            "In this run a stand-in plays the rest of Target's gossip pool. While replacements of "
+            f"evicted pods wait to start, up to {members:,} short-lived members come and go. That "
+            "number is an input; only the real agents keep gone members alive."
+        )
+
     shape = experiment.shape
     if shape.capped and shape.consul_cap_multiple and workload.consul_and_vault:
         yield (
             f"In this run each Consul server has a CPU cap of {shape.consul_cap_multiple:g} times "
-            "its steady use. The cap and the queries are the lab's choice; Target did not publish "
-            "what loaded its servers."
+            "its steady use. The cap is the lab's choice; Target did not publish how much CPU "
+            "its servers had."
         )
 
 

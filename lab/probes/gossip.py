@@ -3,16 +3,19 @@
 The *pool* is Consul's list of members, and can be wrong in three ways. A *false positive* is a
 running agent that is marked as failed. A *missing* agent runs, but is not listed as alive. A
 *phantom* has rejoined after it had failed or left, although its process has ended.
+
+These probes list every member. Once the pool is too large for that, `lab.probes.poison` takes over.
 """
 
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 
 from lab.adapters.consul import ConsulClient
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Emit, Probe, Reading
+from lab.core.reasons import ReasonCode
 from lab.probes.polling import FIRST_READING, Poller, Rate, SimpleProbe, missing, reason
 from lab.probes.reflector import JOIN_TIMEOUT_S
 
@@ -32,6 +35,12 @@ _POOL_SERIES = (
     "members_returned",
     "gossip_phantoms",
 )
+_SERIES_THAT_NEED_NAMES = (
+    "joins_per_s",
+    "gossip_false_positives",
+    "gossip_missing",
+    "members_returned",
+)
 _RECORDED_STATES = {"alive": "alive", "failed": "failed", "left": "left", "leaving": "left"}
 """This maps Consul's states to the lab's. A member in any other state is ignored."""
 _AGENT_STATS_BY_SERIES = {"memberlist_health_score": "health_score"}
@@ -50,12 +59,19 @@ class MemberWatch:
         rejoins: how often a member has rejoined after it had failed or left.
         rejoined_members: the members that have done so.
         problem: why the last request failed, or None if it succeeded.
+        is_pool_large: returns whether the pool has become too large to list.
     """
 
     name = "members"
 
-    def __init__(self, client: ConsulClient, running_agents: RunningAgents) -> None:
+    def __init__(
+        self,
+        client: ConsulClient,
+        running_agents: RunningAgents,
+        is_pool_large: Callable[[], bool] = bool,
+    ) -> None:
         self._client = client
+        self.is_pool_large = is_pool_large
         self._ever_departed: set[str] = set()
         self.running_agents = running_agents
         self.states: dict[str, str] | None = None
@@ -74,7 +90,7 @@ class MemberWatch:
         poller.join(JOIN_TIMEOUT_S)
 
     def _poll_until_stopped(self, emit: Emit, stop: threading.Event) -> None:
-        while not stop.wait(POLL_INTERVAL_S):
+        while not stop.wait(POLL_INTERVAL_S) and not self.is_pool_large():
             self.refresh(emit, stop)
 
     def refresh(self, emit: Emit, stop: threading.Event) -> None:
@@ -91,7 +107,7 @@ class MemberWatch:
 
         if previous is None:
             self._ever_departed = states.keys() - _members_in_state(states, "alive")
-        elif not stop.is_set():
+        elif not stop.is_set() and not self.is_pool_large():
             changes = {name: state for name, state in states.items() if previous.get(name) != state}
             self._record_changes(changes, emit)
 
@@ -131,6 +147,8 @@ def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
     join_rate = Rate(clock)
 
     def sample() -> list[Reading]:
+        if watch.is_pool_large():
+            return not_listed(_SERIES_THAT_NEED_NAMES, "pool")
         if watch.problem:
             return missing(_POOL_SERIES, "pool", watch.problem)
 
@@ -154,6 +172,12 @@ def member_counts(watch: MemberWatch, clock: Clock) -> Probe:
         ]
 
     return SimpleProbe("gossip", interval_s=2.0, timeout_s=2.0, sample=sample)
+
+
+def not_listed(series: Iterable[str], target: str) -> list[Reading]:
+    """Return a reading without a value for each series that needs a list of the members."""
+    why = "not asked: listing the stand-in's members would load Consul"
+    return [Reading(name, target, None, why, code=ReasonCode.NOT_ASKED) for name in series]
 
 
 def health_scores(server: ConsulClient, agent: ConsulClient) -> Probe:

@@ -9,11 +9,13 @@ More Accurate Failure Detection" (2018). The paper counts events, while this pro
 members that are marked when it asks. An agent may be too starved to answer, so FP is a lower bound.
 """
 
+from collections.abc import Callable
+
 from lab.adapters.consul import ConsulClient
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
 from lab.core.reasons import ReasonCode
-from lab.probes.gossip import RunningAgents
+from lab.probes.gossip import RunningAgents, not_listed
 from lab.probes.polling import missing, polling_probe, reason
 
 HEALTHY_SCORE = 0
@@ -21,15 +23,23 @@ HEALTHY_SCORE = 0
 TARGET = "agents"
 
 
-def agent_views(agents: ConsulClient, running_agents: RunningAgents) -> Probe:
+def agent_views(
+    agents: ConsulClient, running_agents: RunningAgents, is_pool_large: Callable[[], bool] = bool
+) -> Probe:
     """Return a probe of `gossip_fp` and `gossip_fp_minus`.
 
     `agents` must open a new connection each time, to reach another agent. The interval is 5 s,
     because a view of 300 members has 100 kB.
     """
+
+    def measure() -> list[Reading]:
+        if is_pool_large():
+            return not_listed(("gossip_fp", "gossip_fp_minus"), TARGET)
+        return _measure_false_positives(agents, running_agents)
+
     return polling_probe(
         "gossip_views",
-        lambda: _measure_false_positives(agents, running_agents),
+        measure,
         interval_s=5.0,
         timeout_s=10.0,
         max_in_flight=2,

@@ -74,7 +74,14 @@ class PodWatch(Reflector):
         super().__init__(source)
         self._pods_by_uid: dict[str, Pod] = {}
         self._has_listed = False
+        self._unreplaced_evictions = 0
+        self._waiting_replacements: set[str] = set()
         self.evictions = 0
+
+    @property
+    def waiting_replacements(self) -> int:
+        """Return how many replacements of evicted pods have yet to become ready."""
+        return len(self._waiting_replacements)
 
     def pods(self) -> list[Pod]:
         """Return all pods that the API has, including terminating ones."""
@@ -109,10 +116,22 @@ class PodWatch(Reflector):
 
         if any(change.is_eviction for change in changes):
             self.evictions += 1
+            self._unreplaced_evictions += 1
+        self._follow_replacement(uid, pod, is_new=_PodChange("created") in changes)
+
         for change in changes:
             _emit_change(emit, pod, change)
 
+    def _follow_replacement(self, uid: str, pod: Pod, *, is_new: bool) -> None:
+        # Kubernetes does not record which pod replaces which, so the next new pod counts.
+        if is_new and self._unreplaced_evictions:
+            self._unreplaced_evictions -= 1
+            self._waiting_replacements.add(uid)
+        if pod.ready or pod.terminating or pod.has_ended:
+            self._waiting_replacements.discard(uid)
+
     def _remove(self, uid: str, emit: Emit) -> None:
+        self._waiting_replacements.discard(uid)
         pod = self._pods_by_uid.pop(uid, None)
         if pod is not None:
             _emit_change(emit, pod, _PodChange("deleted", pod.disruption or pod.failure))

@@ -26,7 +26,7 @@ from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS, Storage
 from lab.logs.containers import SHIPPER_POD_SELECTOR
 from lab.logs.follower import TopicFollower
 from lab.logs.table import Shipper
-from lab.probes import consul, runtime
+from lab.probes import consul, poison, runtime
 from lab.probes.backlog import BacklogProbe
 from lab.probes.deploys import DeployProbe
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
@@ -39,6 +39,7 @@ from lab.probes.lb import balancer_answers, balancer_config
 from lab.probes.node_health import LeaseWatch, NodeWatch, node_health, node_pressure
 from lab.probes.nodes import CpuProbe
 from lab.probes.pods import PodWatch, pod_count_probe
+from lab.probes.rest_of_pool import RestOfPoolWatch, stand_in_probe
 from lab.probes.services import SERVICE_POD_SELECTOR, ServiceWatch
 from lab.probes.shippers import ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StealTimeProbe
@@ -64,6 +65,7 @@ class ProbeContext:
         endpoints: the local ports of the cluster's services.
         core_nodes: the nodes that may have Consul's servers.
         pinned_core_groups: the cores of the app nodes and of the core node, if they are pinned.
+        rest_of_pool: steers the stand-in for the rest of the gossip pool, if the run has one.
     """
 
     clock: Clock
@@ -82,6 +84,7 @@ class ProbeContext:
     endpoints: Endpoints = DEFAULT_ENDPOINTS
     core_nodes: Sequence[str] = ()
     pinned_core_groups: Sequence[Sequence[int]] = ()
+    rest_of_pool: RestOfPoolWatch | None = None
 
     def __post_init__(self) -> None:
         self.pod_watch = PodWatch(self.kube.pods_collection())
@@ -96,7 +99,11 @@ class ProbeContext:
         self.shipper_watch = ShipperWatch(shipper_pods)
 
         server = ConsulClient(self.endpoints.consul_servers, timeout_s=5.0)
-        self.member_watch = MemberWatch(server, self.running_agents)
+        self.member_watch = MemberWatch(server, self.running_agents, self.is_pool_large)
+
+    def is_pool_large(self) -> bool:
+        """Return whether the gossip pool has too many members for a probe to list them."""
+        return self.rest_of_pool is not None and self.rest_of_pool.has_members
 
     @property
     def shippers(self) -> Sequence[Shipper]:
@@ -109,6 +116,8 @@ def standard_watches(context: ProbeContext) -> list[Watch]:
     watches = [*kubernetes_watches(context), ServiceWatch(service_pods)]
     if context.consul_and_vault:
         watches.append(context.member_watch)
+    if context.rest_of_pool:
+        watches.append(context.rest_of_pool)
     if context.topics:
         watches.append(context.shipper_watch)
     return watches
@@ -135,6 +144,8 @@ def standard_probes(context: ProbeContext) -> list[Probe]:
     probes.append(pod_count_probe(context.pod_watch))
     if context.consul_and_vault:
         probes += _consul_and_vault_probes(context)
+    if context.rest_of_pool:
+        probes += _poison_probes(context, context.rest_of_pool)
 
     probes.append(CpuProbe(context.all_nodes, nodes.cpu, clock))
     probes += _runtime_probes(context)
@@ -170,7 +181,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
         consul.leader_changes(ConsulClient(endpoints.consul_servers, timeout_s=5.0)),
         consul.open_queries(context.nodes, context.core_nodes),
         health_scores(ConsulClient(endpoints.consul_servers, timeout_s=10.0), agents),
-        agent_views(agents, context.running_agents),
+        agent_views(agents, context.running_agents, context.is_pool_large),
         vault_health(vaults),
         vault_logins(login_vaults, context.deployer, clock),
         balancer_answers(Balancer(endpoints, timeout_s=10.0), clock),
@@ -180,6 +191,21 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
     if context.runtime.logs_to_files:
         probes.append(dropped_messages(context.app_nodes, context.nodes.dropped_messages))
     return probes
+
+
+def _poison_probes(context: ProbeContext, rest_of_pool: RestOfPoolWatch) -> list[Probe]:
+    server = ConsulClient(context.endpoints.consul_servers, timeout_s=poison.TIMEOUT_S)
+    agents = ConsulClient(context.endpoints.consul_agents, timeout_s=poison.TIMEOUT_S, keep=False)
+    meter = poison.PoisonMeter(rest_of_pool, context.running_agents, context.clock)
+
+    # Without log files on the app nodes, only the servers' dropped messages can be counted.
+    app_nodes = context.app_nodes if context.runtime.logs_to_files else ()
+    return [
+        stand_in_probe(rest_of_pool.stand_in, context.clock),
+        meter.server_probe(server),
+        meter.agent_probe(agents),
+        poison.dropped_deaths(context.core_nodes[0], app_nodes, context.nodes.dropped_deaths),
+    ]
 
 
 def _runtime_probes(context: ProbeContext) -> list[Probe]:

@@ -18,6 +18,8 @@ _SUBJECTS_BY_SERIES = {
     "cri_latency_ms": "response time of the runtime on {}",
     "members_left": "members that left the gossip pool",
     "members_failed": "failed members of the gossip pool",
+    "gossip_phantoms": "gone members that a Consul server lists as alive",
+    "gossip_deaths_dropped": "dropped messages about a member's death",
     "agent_read_ms": "read through a Consul agent",
     "consul_read_ms": "read from Consul's servers",
     "consul_write_ms": "write to Consul's servers",

@@ -19,6 +19,7 @@ from lab.checkers.consul_reads import agent_reads, found_no_agent, reads_at_serv
 from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.log_backlog import total_backlog
 from lab.checkers.machine import IDLE_SHARE_MIN
+from lab.checkers.poison import first_arrival_at_s
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
@@ -489,6 +490,22 @@ def _stack_samples(points: Series, below: Series) -> list[Sample]:
     return stacked
 
 
+def _poison_panels(history: History) -> Iterator[Panel]:
+    line = partial(series_line, history)
+
+    phantoms = [
+        line("gossip_phantoms", "at a server", "bad"),
+        line("gossip_agent_phantoms", "at a random agent", "n4", "dots"),
+        line("stand_in_members_alive", "the stand-in's members that really live", "good"),
+    ]
+    note = "Members that are gone, but listed as alive. A gap is an answer that took over 10 s."
+    yield Panel("poison", "Poison in the gossip pool", "members", phantoms, note, tall=True)
+
+    note = "Since the start of the run. A busy agent drops messages when its queue is full."
+    series = "gossip_deaths_dropped"
+    yield _per_node_panel(history, "deaths", "Dropped deaths", "messages", series, note)
+
+
 def _gossip_panels(history: History) -> Iterator[Panel]:
     line = partial(series_line, history)
 
@@ -498,9 +515,11 @@ def _gossip_panels(history: History) -> Iterator[Panel]:
         line("members_left", "left", "wait"),
         line("gossip_false_positives", "marked as failed, but running", "ink", "dash"),
         line("gossip_missing", "running, but not known as alive", "n2", "dash"),
-        line("gossip_phantoms", "returned, but dead", "n4", "dash"),
+        line("gossip_phantoms", "gone, but listed as alive", "n4", "dash"),
     ]
     yield Panel("members", "Gossip pool", "members", members, tall=True)
+    if first_arrival_at_s(history) is not None:
+        yield from _poison_panels(history)
 
     times = RunTimes.from_history(history)
     churn = ChartLine("of the steady pool", "bad", churn_share(history, times) if times else [])

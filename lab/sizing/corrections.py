@@ -90,7 +90,7 @@ class Corrections:
         if CONSUL_MULTIPLE_FIELD in values:
             yield (
                 f"{CONSUL_MULTIPLE_FIELD} is {values[CONSUL_MULTIPLE_FIELD]:g}, "
-                "because this machine answers blocking queries faster than others"
+                "because Consul gets more done with the same multiple on this machine"
             )
         if BACKLOG_FIELD in values:
             change = f"the outage leaves the logs of {long_duration(values[BACKLOG_FIELD])}"

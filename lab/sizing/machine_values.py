@@ -68,12 +68,12 @@ def _machine_speedup(calibration: Calibration) -> float:
 
 
 def _consul_multiple(speedup: float) -> float:
-    """Shrink the part of a server's cap that is left for queries, so they take the usual time.
+    """Shrink the part of a server's cap that is left for its load, so that takes the usual time.
 
     Of the usual multiple of 3, the idle leader needs half. A speedup of 3 cuts the rest to 0.5.
     """
-    for_queries = reference_experiment().shape.consul_cap_multiple - IDLE_LEADER_MULTIPLE
-    return round(IDLE_LEADER_MULTIPLE + for_queries / speedup, 2)
+    for_load = reference_experiment().shape.consul_cap_multiple - IDLE_LEADER_MULTIPLE
+    return round(IDLE_LEADER_MULTIPLE + for_load / speedup, 2)
 
 
 def values_for_fewer_pods(experiment: Experiment, use: CpuUse, host_cores: int) -> dict[str, float]:

@@ -129,6 +129,11 @@ def _cluster_lines(experiment: Experiment) -> Iterator[str]:
     else:
         caps = "not capped"
     yield f"run {pods} (workload.pods); the CPU of each app node is {caps} (shape.capped)"
+    if members := experiment.rest_of_pool.members:
+        yield (
+            f"start a stand-in for the rest of the gossip pool: up to {members:,} members come and "
+            "go while replacements of evicted pods wait (rest_of_pool); it ends with the run"
+        )
 
     layout = experiment.clusters
     if layout.count > 1:

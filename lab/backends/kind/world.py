@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from lab.adapters.clock import SystemClock
+from lab.adapters.pool_stand_in import PoolStandIn
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
@@ -48,6 +49,7 @@ from lab.probes.neighbour import (
     split_agents_by_pool,
 )
 from lab.probes.nodes import core_wait_probe, idle_cpu_probe
+from lab.probes.rest_of_pool import RestOfPoolWatch
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
 from lab.sizing.node_sizing import NodeSizing
@@ -292,7 +294,21 @@ class KindWorld:
         kube = self.cluster.kube()
         context = observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
         context.pinned_core_groups = [cores for cores in self._pinned_cores if cores]
+        if self._experiment.rest_of_pool.members:
+            context.rest_of_pool = self._start_rest_of_pool(context)
         return context
+
+    def _start_rest_of_pool(self, context: ProbeContext) -> RestOfPoolWatch:
+        cluster = self.cluster
+        address = cluster.docker.node_addresses(cluster.name)[cluster.core]
+        settings = self._experiment.rest_of_pool.model_dump()
+        stand_in = PoolStandIn(cluster.docker, cluster.core, address, settings)
+        stand_in.counts()  # This raises if the program did not start.
+
+        nodes = ([cluster.core], cluster.app_nodes)
+        return RestOfPoolWatch(
+            stand_in, context.pod_watch, self._experiment, cluster.nodes, nodes, cluster.clock
+        )
 
     @cached_property
     def _pinned_cores(self) -> _PinnedCores:

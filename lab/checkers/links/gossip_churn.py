@@ -6,11 +6,14 @@ is lost at the same time. Otherwise it is *quiet*. A member is *gone* if it has 
 
 A change is *planned* if a fault replaced the member's pod on purpose. Planned changes are no churn,
 but the figures that describe Consul's own view of the pool include them.
+
+Once members of a stand-in come and go, the churn is an input of the run. From then on, the link
+fires only if the pool is poisoned (`lab.checkers.poison`), and recovers when it is clean.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from lab.checkers.links.link_numbers import EVICTION_LINK, GOSSIP_LINK, STARVATION_LINK
@@ -24,10 +27,18 @@ from lab.checkers.members import (
     gone_share,
     lost_share,
     member_changes,
+    samples_of_real_pool,
     steady_pool_size,
     unplanned_member_changes,
 )
-from lab.checkers.result import Link, LinkResult, Measurement
+from lab.checkers.poison import (
+    Poison,
+    describe_poison,
+    shows_dropped_deaths,
+    shows_phantoms,
+    was_poisoned,
+)
+from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     Series,
@@ -83,6 +94,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     evidence = _collect_evidence(history, times, pool_size)
     if fired_at_s is not None:
         evidence |= _explain_firing(history, times, pool_size, fired_at_s)
+    if poison := Poison.from_history(history, times):
+        return _judge_poison(poison, fired_at_s, evidence, steady.n)
     measurement = Measurement(LINK, steady, peak_value(later_shares), evidence)
 
     if fired_at_s is not None:
@@ -96,6 +109,31 @@ def check(history: History, times: RunTimes) -> LinkResult:
     )
 
 
+def _judge_poison(
+    poison: Poison, churned_at_s: float | None, evidence: dict[str, Any], steady_samples: int
+) -> LinkResult:
+    """Judge a pool with members of the stand-in. It may have churned before the first one came."""
+    evidence |= poison.as_evidence()
+    no_phantoms = SteadyRange(low=0, high=0, n=steady_samples)
+    measurement = Measurement(_POISON_LINK, no_phantoms, evidence["phantoms_peak"], evidence)
+    figures = describe_poison(evidence)
+
+    poisoned_at_s = poison.began_at_s()
+    if poisoned_at_s is None and churned_at_s is None:
+        if evidence["counts_too_slow"]:
+            return measurement.unknown(figures)
+        return measurement.quiet(f"the pool was not poisoned: {figures}")
+
+    if churned_at_s is None:
+        measurement.rank_causes([EVICTION_LINK])  # Only evictions bring the stand-in's members.
+    fired_at_s = min(at_s for at_s in (churned_at_s, poisoned_at_s) if at_s is not None)
+    if poisoned_at_s is None:
+        reason = f"{_describe_departures(evidence)}, but the pool was not poisoned: {figures}"
+    else:
+        reason = f"the pool was poisoned: {figures}"
+    return measurement.fired(reason, fired_at_s, poison.ended_at_s(fired_at_s))
+
+
 def churn_share(history: History, times: RunTimes) -> list[Sample]:
     """Return the share of the steady pool that changed state in the window before each sample."""
     pool_size = max(1, steady_pool_size(history, times))
@@ -103,7 +141,7 @@ def churn_share(history: History, times: RunTimes) -> list[Sample]:
     changes = sorted((event.at_s, str(event["member"])) for event in events)
 
     shares = []
-    for alive in history.samples("members_alive"):
+    for alive in samples_of_real_pool(history, "members_alive"):
         if alive.value is None:
             shares.append(Sample(alive.at_s, None))
         else:
@@ -256,13 +294,21 @@ def _rejoin_events(history: History) -> Iterator[Event]:
 
 
 def _describe_churn(result: LinkResult, _: RunTimes) -> str:
-    gone = result.evidence["members_gone"]
-    verb = _departure_verb(result.evidence)
+    if not was_poisoned(result):
+        return _describe_departures(result.evidence)
+
+    phantoms = pluralize(result.evidence["phantoms_peak"], "gone member")
+    return f"Consul's gossip pool was poisoned, and listed up to {phantoms} as alive"
+
+
+def _describe_departures(evidence: Mapping[str, Any]) -> str:
+    gone = evidence["members_gone"]
+    verb = _departure_verb(evidence)
 
     # With their replacements, more members can be gone than the pool had.
-    if result.evidence["includes_replacements"]:
+    if evidence["includes_replacements"]:
         return f"{gone} gossip members and replacements {verb}"
-    return f"{gone} of {result.evidence['pool']} gossip members {verb}"
+    return f"{gone} of {evidence['pool']} gossip members {verb}"
 
 
 def _departure_verb(evidence: Mapping[str, Any]) -> str:
@@ -280,6 +326,12 @@ LINK = Link(
     causes=(STARVATION_LINK, EVICTION_LINK),
     sources=("members_alive", "members_failed"),
     shown_by=("member_change", "members_failed", "members_left", "joins_per_s"),
+    shown_if={"gossip_phantoms": shows_phantoms, "gossip_deaths_dropped": shows_dropped_deaths},
     check=check,
     describe=_describe_churn,
+)
+_POISON_LINK = replace(
+    LINK,
+    measure="members that a Consul server lists as alive although they are gone",
+    unit="members",
 )

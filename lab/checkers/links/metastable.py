@@ -20,6 +20,7 @@ from lab.checkers.links.broker_away import answered_at_s
 from lab.checkers.links.link_numbers import is_platform_link
 from lab.checkers.links.log_flood import burst_end_s, has_burst
 from lab.checkers.log_backlog import LogBacklog, total_backlog
+from lab.checkers.poison import was_poisoned
 from lab.checkers.result import Link, LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import latest_time_s, samples_between, timed_values
@@ -144,9 +145,10 @@ def _late_links(platform: Sequence[LinkResult], deadline_s: float) -> list[LinkR
 def _fired_result(late: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResult:
     numbers = [result.link for result in late]
     names = ", ".join(f"{result.link} ({result.title})" for result in late)
+    poisoned = "the gossip pool was still poisoned, and " if any(map(was_poisoned, late)) else ""
     return LINK.result(
         "fired",
-        f"{cause_end.describe_deadline()}, these links had not recovered: {names}",
+        f"{cause_end.describe_deadline()}, {poisoned}these links had not recovered: {names}",
         fired_at_s=cause_end.deadline_s,
         peak=float(len(late)),
         recovered_at_s=latest_time_s([result.recovered_at_s for result in late]),

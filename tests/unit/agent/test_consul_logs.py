@@ -70,3 +70,10 @@ def test_docker_s_links_are_followed_inside_the_node(tmp_path, log):
     file.unlink()
     file.symlink_to("/var/lib/docker/containers/abc/abc-json.log")
     assert ConsulLogs().count_dropped_messages(tmp_path / "n1") == 2
+
+
+def test_only_messages_about_a_death_count_as_dropped_deaths(tmp_path, log):
+    log(FULL + FULL.replace("(3)", "(5)"))
+    logs = ConsulLogs()
+    assert [logs.count_dropped_deaths(tmp_path / "n1") for _ in range(2)] == [1, 1]
+    assert logs.count_dropped_messages(tmp_path / "n1") == 2
