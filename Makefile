@@ -14,7 +14,7 @@ CORES         = $(shell getconf _NPROCESSORS_ONLN)
 PARALLEL_PYTEST = PYTHONDONTWRITEBYTECODE= .venv/bin/pytest -q --dist loadfile
 
 .DEFAULT_GOAL := help
-.PHONY: help setup doctor images lab-up lab-down status cascade baseline sim run report judge heal calibrate docs test test-slow test-cluster test-cascade test-systemd timing lint check
+.PHONY: help setup doctor images lab-up lab-down status cascade incident baseline sim run report judge heal calibrate docs test test-slow test-cluster test-cascade test-systemd timing lint check
 
 ## help: print this list
 help:
@@ -53,6 +53,10 @@ status: .venv/.runtime
 ## cascade: set up the lab, pause Kafka, measure the cascade until a minute after its last link, heal, and write the report; `make run` also watches for a recovery
 cascade: .venv/.runtime
 	@$(LAB) run cascade --stop-early
+
+## incident: run the cascade until the gossip pool has stayed poisoned, cure it with a new gossip key, and watch the platform recover
+incident: .venv/.runtime
+	@$(LAB) run cascade --runbook new-gossip-key --set recovery_ends_early=true
 
 ## baseline: run the same load without a fault; no link may fire
 baseline: .venv/.runtime

@@ -5,11 +5,12 @@ server can fall behind the others. Each may explain a verdict, but none changes 
 """
 
 from bisect import bisect_right
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from itertools import groupby, pairwise
 from operator import itemgetter
 
+from lab.checkers.actions import action_results
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.periods import Period, length_s
@@ -17,6 +18,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, by_target, periods_above, samples_after_steady, timed_values
 from lab.core.formatting import short_node
 from lab.faults.effects import Effect
+from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import Event, History
 from lab.history.planned_losses import find_node_stops
 
@@ -52,14 +54,33 @@ def _container_warnings(history: History, clock: IncidentClock) -> Iterator[str]
 
 
 def _unplanned_exits(history: History) -> Iterator[Event]:
-    """Yield the exits of containers. Each kill of Consul's leader excuses one exit of a server."""
+    """Yield the exits of containers.
+
+    Each kill of Consul's leader excuses one exit of a server, and each redeployment one of each.
+    """
     unmatched_kills_s = [fault.opened_s for fault in history.faults_with(Effect.LEADER_KILLED)]
+    redeployments_s = _redeployment_times_s(history)
+    restarts: Counter[str] = Counter()
+
     for event in history.events_of("service_exit"):
-        is_consul_error = event["service"].startswith("consul-") and event["reason"] == "Error"
-        if is_consul_error and unmatched_kills_s and unmatched_kills_s[0] <= event.at_s:
+        service = event["service"]
+        is_consul_error = service.startswith("consul-") and event["reason"] == "Error"
+        if is_consul_error and restarts[service] < bisect_right(redeployments_s, event.at_s):
+            restarts[service] += 1
+        elif is_consul_error and unmatched_kills_s and unmatched_kills_s[0] <= event.at_s:
             unmatched_kills_s.pop(0)
         else:
             yield event
+
+
+def _redeployment_times_s(history: History) -> list[float]:
+    """Return when a remedy or an action restarted all of Consul's servers, in order of time."""
+    times_s = [fault.opened_s for fault in history.faults_with(Effect.SERVERS_RESTARTED)]
+    for result in action_results(history):
+        action_class = OPERATOR_ACTIONS.get(result.action)
+        if action_class and action_class.restarts_consul and result.started_at_s is not None:
+            times_s.append(result.started_at_s)
+    return sorted(times_s)
 
 
 def _describe_exit(event: Event) -> str:

@@ -56,7 +56,7 @@ class _RunbookFile(Strict):
 
 def runbook_names() -> list[str]:
     """Return the names that `load_runbook` knows: the built-in runbooks, and all actions."""
-    return [*RUNBOOKS, *OPERATOR_ACTIONS]
+    return list(dict.fromkeys([*RUNBOOKS, *OPERATOR_ACTIONS]))
 
 
 def load_runbook(name_or_path: str) -> Sequence[OperatorAction]:
@@ -65,7 +65,7 @@ def load_runbook(name_or_path: str) -> Sequence[OperatorAction]:
     Raises:
         Refused: the runbook does not exist, or is not valid. The message lists every error.
     """
-    if name_or_path in OPERATOR_ACTIONS:
+    if name_or_path in OPERATOR_ACTIONS and name_or_path not in RUNBOOKS:
         step = {"action": name_or_path, **SINGLE_ACTION_TRIGGER}
         return [OPERATOR_ACTIONS[name_or_path].model_validate(step)]
 

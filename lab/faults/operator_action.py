@@ -72,6 +72,9 @@ class OperatorAction(Strict, ABC):
     scales_app: ClassVar[bool] = False
     """If this is true, the action creates and deletes the app's pods."""
 
+    restarts_consul: ClassVar[bool] = False
+    """If this is true, each Consul server exits once because of the action."""
+
     action: str
     after_link: int | None = Field(
         None, ge=0, description="count wait_s from the time at which this link fired"

@@ -21,7 +21,7 @@ class RedeployAgents(Remedy):
     remedy: Literal["redeploy-agents"]
     target = "agents"
     title = "Agents redeployed"
-    effects = (Effect.PODS_SCALED,)
+    effects = (Effect.PODS_SCALED, Effect.SERVERS_RESTARTED)
     only_on_kind = "it reads the kubelet's files"
 
     key: Literal["new", "unchanged"] = Field(

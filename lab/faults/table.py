@@ -19,6 +19,7 @@ from lab.faults.kill_consul_leader import KillConsulLeader
 from lab.faults.kill_pod import KillPod
 from lab.faults.kill_shipper import KillShipper
 from lab.faults.line_writers import LineWriters
+from lab.faults.new_gossip_key import NewGossipKey
 from lab.faults.operator_action import OperatorAction
 from lab.faults.partition_broker import PartitionBroker
 from lab.faults.pause_agents import PauseAgents
@@ -56,7 +57,14 @@ AnyFault = (
 AnyRemedy = RedeployAgents
 
 AnyOperatorAction = (
-    AddAppCpu | AddConsulCpu | StopEvictions | PauseShippers | ScaleApp | ShedQueries | DoNothing
+    AddAppCpu
+    | AddConsulCpu
+    | StopEvictions
+    | PauseShippers
+    | ScaleApp
+    | ShedQueries
+    | NewGossipKey
+    | DoNothing
 )
 
 _AnyShipperTestFault = LineWriters | CutOffNode | FreezeNodeShippers | PauseProxy | RejectRequests

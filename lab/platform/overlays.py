@@ -13,13 +13,14 @@ from dataclasses import asdict, dataclass, fields, replace
 from pathlib import Path
 from typing import Any, Literal
 
-from lab.adapters.kube import NAMESPACE, NAMESPACES, Kube
+from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Kube
 from lab.core import paths
 from lab.experiments.consul import CONNECTION_LIMIT_VERSIONS, DEFAULT_VERSION, Encryption
 from lab.experiments.experiment import Experiment
 from lab.experiments.kubernetes import TOLERATION_S
 from lab.experiments.model import LINES_PER_REQUEST, Workload
 from lab.experiments.vault import DEFAULT_STORAGE, Storage
+from lab.faults.new_gossip_key import NewGossipKey
 from lab.logs import objects as shipper_objects
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS, Shipper
 from lab.platform.gossip_key import gossip_file, gossip_key
@@ -77,6 +78,7 @@ class Overlay:
     stoppable_broker: bool = False
     evict_pods: bool = True
     toleration_s: int = TOLERATION_S
+    max_skew: int = 0
     cpu_request_share: float = 0.0
     cpu_request_millicores: int = 0
     own_services: int = 0
@@ -84,7 +86,7 @@ class Overlay:
     @classmethod
     def from_experiment(cls, experiment: Experiment) -> "Overlay":
         """Return the overlay that an experiment needs."""
-        uses_key = experiment.consul.encryption != "off" or bool(experiment.remedies)
+        uses_key = experiment.consul.encryption != "off" or _may_get_new_key(experiment)
         folders = [paths.resolve_in_project(path).resolve() for path in experiment.components]
 
         cpu_request_share = 0.0
@@ -100,6 +102,7 @@ class Overlay:
             stoppable_broker=any(fault.name == "stop-broker" for fault in experiment.faults),
             evict_pods=experiment.kubernetes.evict_pods,
             toleration_s=experiment.kubernetes.toleration_s,
+            max_skew=experiment.kubernetes.max_skew,
             cpu_request_share=cpu_request_share,
         )
 
@@ -143,6 +146,12 @@ class Overlay:
         """
         shippers = _DEFAULT_SHIPPERS if self.has_own_shipper_pods else self.shippers
         return replace(self, components=(), shippers=shippers)
+
+
+def _may_get_new_key(experiment: Experiment) -> bool:
+    may_act_by_hand = experiment.hold and experiment.workload.consul_and_vault
+    has_step = any(isinstance(step, NewGossipKey) for step in experiment.runbook)
+    return bool(experiment.remedies) or has_step or may_act_by_hand
 
 
 def apply_overlay(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay], None]) -> None:
@@ -305,6 +314,9 @@ def _setting_patches(overlay: Overlay) -> Iterator[Patch]:
     if overlay.evict_pods and overlay.toleration_s != TOLERATION_S:
         yield _toleration_patch(overlay.toleration_s)
 
+    if overlay.max_skew:
+        yield _spread_patch(overlay.max_skew)
+
     if overlay.cpu_request_millicores:
         # A request of the whole pod leaves its containers' weights as they are. It only moves
         # weight within the cgroup of all pods, so their weight against the kubelet stays too.
@@ -339,3 +351,21 @@ def _toleration_patch(toleration_s: int) -> Patch:
 
     target = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
     return {"patch": json.dumps(operations), "target": target}
+
+
+def _spread_patch(max_skew: int) -> Patch:
+    """Return the patch that keeps the first node that returns from getting all replacements."""
+    # The manifest's own constraint stays, because only that one makes the scheduler prefer the
+    # emptiest node. A merge patch would replace it, since both have the same topology key.
+    constraint = {
+        "maxSkew": max_skew,
+        "topologyKey": "kubernetes.io/hostname",
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": {"matchLabels": {NAME_LABEL: "app"}},
+    }
+    path = "/spec/template/spec/topologySpreadConstraints/-"
+    target = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
+    return {
+        "patch": json.dumps([{"op": "add", "path": path, "value": constraint}]),
+        "target": target,
+    }

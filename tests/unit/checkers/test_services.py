@@ -85,3 +85,13 @@ def test_a_server_lags_if_its_index_stands_while_another_moves(leader, follower,
     assert ["Raft index of consul-1" in warning for warning in warnings_of(story)] == [True] * lags
     story.add(END, "log_file", name="consul-1-goroutines", raft_is_blocked=True)
     assert ["consul-1 deadlocked" in warning for warning in warnings_of(story)] == [True] * lags
+
+
+def test_a_redeployment_excuses_one_exit_of_each_consul_server():
+    story = phases_only().add(FLOOD, "action", action="new-gossip-key", change="started", number=1)
+    for server in (0, 1, 2, 0):
+        story.add(
+            FLOOD + 5, "service_exit", service=f"consul-{server}", reason="Error", exit_code=1
+        )
+    (warning,) = warnings_of(story)
+    assert warning.startswith("consul-0 exited with code 1")

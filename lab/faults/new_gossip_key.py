@@ -1,0 +1,48 @@
+"""Defines the action `new-gossip-key`, with which Target cured its poisoned gossip pool.
+
+The action does what the remedy `redeploy-agents` does at a fixed time. It has nothing to undo on
+the nodes: the redeployment first marks the cluster as changed, so the next run replaces all of it.
+"""
+
+from typing import Literal
+from uuid import uuid4
+
+from pydantic import Field
+
+from lab.faults.operator_action import Baseline, OperatorAction, Targets
+
+
+class NewGossipKey(OperatorAction):
+    """Restart Consul's servers with a gossip key that the old agents do not have, and replace all
+    pods at once.
+    """
+
+    action: Literal["new-gossip-key"]
+    title = "Redeploy Consul"
+    needs = "workload.consul_and_vault"
+    scales_app = True
+    restarts_consul = True
+
+    key: Literal["new", "unchanged"] = Field(
+        "new", description="unchanged: only redeploy, which is the control"
+    )
+
+    def read_baseline(self, targets: Targets) -> Baseline:
+        # With this mark, a repeated `apply` starts no second redeployment.
+        return {"mark": uuid4().hex[:8]}
+
+    def apply(self, targets: Targets, baseline: Baseline) -> None:
+        targets.cluster.redeployment().begin(baseline["mark"], self.key, 1.0, verify=True)
+
+    def undo(self, targets: Targets, baseline: Baseline) -> None:
+        pass
+
+    def is_active(self, targets: Targets, baseline: Baseline) -> bool:
+        return False
+
+    def prove_effect(self, targets: Targets, baseline: Baseline) -> str | None:
+        if not targets.cluster.redeployment().count_replaced_pods():
+            return None
+        if self.key == "new":
+            return "Consul's servers were restarted with a new key, and the pods are being replaced"
+        return "Consul's servers were restarted without a new key, and the pods are being replaced"
