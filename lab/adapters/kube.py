@@ -61,6 +61,14 @@ class VersionTooOld(Unavailable):
     """The resource version is too old to watch from (status 410), so the caller must list again."""
 
 
+class BadRequest(Unavailable):
+    """The request is malformed, as with an invalid selector (status 400)."""
+
+
+class Forbidden(Unavailable):
+    """The user lacks an RBAC permission (status 403)."""
+
+
 class NotFound(Unavailable):
     """The object does not exist (status 404)."""
 
@@ -72,6 +80,8 @@ class Throttled(Unavailable):
 
 
 _ERROR_BY_STATUS: Final[Mapping[int, type[Unavailable]]] = {
+    HTTPStatus.BAD_REQUEST: BadRequest,
+    HTTPStatus.FORBIDDEN: Forbidden,
     HTTPStatus.NOT_FOUND: NotFound,
     HTTPStatus.GONE: VersionTooOld,
     HTTPStatus.TOO_MANY_REQUESTS: Throttled,

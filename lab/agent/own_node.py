@@ -19,6 +19,7 @@ from pathlib import Path
 from . import processes
 from .commands import Handlers
 from .consul_agents import agent_name
+from .cpu_shares import cpu_share
 from .failure import CommandFailed
 from .nodes import KUBELET, POD_LOGS_DIR, PODS, RUNTIME, CpuCounters, Node
 from .processes import PROC
@@ -141,26 +142,19 @@ class OwnNode(Node):
         return {"cores": round(cores, 3), "kept_cores": round(cores * (1 - pods_share), 4)}
 
     def _pods_share(self) -> float:
-        """Return the share of the CPU that the pods get when kubelet and runtime compete.
-
-        On each level of the tree, busy siblings divide their parent's CPU by their weights. So the
-        share is the product of what the pods' branch gets on each level.
-        """
+        """Return the share of the CPU that the pods get when kubelet and runtime compete."""
         pods_path = Path(self._pods_group).parts
         service_paths = [group.parts for group in self._service_groups()]
 
-        share = 1.0
+        # On each level, the pods' branch competes with the services' branches beside it.
+        competing = set()
         for depth in range(1, len(pods_path) + 1):
-            branch = pods_path[:depth]
-            siblings = {branch}
-            for path in service_paths:
-                if len(path) >= depth and path[: depth - 1] == branch[:-1]:
-                    siblings.add(path[:depth])
+            for path in (pods_path, *service_paths):
+                if len(path) >= depth and path[: depth - 1] == pods_path[: depth - 1]:
+                    competing.add("/".join(path[:depth]))
 
-            weight = self.cpu_weight("/".join(branch))
-            total_weight = sum(self.cpu_weight("/".join(sibling)) for sibling in siblings)
-            share *= weight / total_weight
-        return share
+        weights = {group: self.cpu_weight(group) for group in competing}
+        return cpu_share(self._pods_group, weights)
 
     def _service_groups(self) -> set[Path]:
         """Return the cgroups of the *services*, kubelet and runtime. On k3s, they share one."""

@@ -78,8 +78,11 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, CommandEntry]] = {
         "act": _extra("act_command", "Take an operator's action in a run that is held."),
         "sim": _extra("sim_commands", "Check the simulator, or simulate a large gossip pool."),
     },
-    "Test your log shipper": {
-        "shipper": _main("shipper_commands", "Find out when a log shipper loses lines, and fix it.")
+    "Test your own platform": {
+        "margin": _main("margin_command", "Show which nodes of your cluster a burst could starve."),
+        "shipper": _main(
+            "shipper_commands", "Find out when a log shipper loses lines, and fix it."
+        ),
     },
     "Read the results": {
         "report": _main(

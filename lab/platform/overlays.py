@@ -33,8 +33,8 @@ OVERLAY_ANNOTATION = "cascade-lab/arm"
 FINGERPRINT_ANNOTATION = "cascade-lab/manifests"
 UNFINISHED_ANNOTATION_VALUE = "unfinished"
 """This stands in for the overlay during a change, so that an interrupted change is repeated."""
-MANIFESTS_NOT_IN_OVERLAYS = ("coredns-patch.yaml", "existing", "neighbour")
-"""These parts of manifests/ are only for `lab up`, an existing cluster, or a neighbour."""
+MANIFESTS_NOT_IN_OVERLAYS = ("coredns-patch.yaml", "existing", "margin", "neighbour")
+"""These parts of manifests/ are only for `lab up`, existing clusters, or a neighbour."""
 
 # This Secret and its file hold the gossip key (manifests/mitigations/gossip-encryption).
 GOSSIP_CONFIG_NAME = "gossip"

@@ -1,0 +1,52 @@
+"""Defines `lab margin`, which shows how close the nodes of an existing cluster are to starving."""
+
+from contextlib import closing
+from typing import Annotated
+
+import typer
+
+from lab.adapters.clock import SystemClock
+from lab.adapters.kubeconfig import resolve_context
+from lab.adapters.kubectl_proxy import KubectlProxy
+from lab.cli.context_options import ContextOption, KubeconfigOption
+from lab.cli.help import register_command
+from lab.cli.output import JsonOption
+from lab.live.console import terminal
+from lab.margin.survey import survey_cluster
+from lab.margin.terminal import describe_survey
+
+SelectorOption = Annotated[
+    str | None,
+    typer.Option("--selector", metavar="LABELS", help="only the nodes with these labels"),
+]
+
+
+@register_command(
+    "lab margin --context production",
+    "lab margin --context production --selector kubernetes.io/os=linux --json",
+    exits="0 every margin is at least 2, 1 a margin is below 2, 2 usage or refused, "
+    "3 something is unknown, 4 failed or interrupted",
+    name="margin",
+)
+def margin_command(
+    context: ContextOption = None,
+    kubeconfig: KubeconfigOption = None,
+    selector: SelectorOption = None,
+    as_json: JsonOption = False,
+) -> None:
+    """Show which nodes of your cluster a burst could starve.
+
+    The margin is the CPU that kubelet and runtime keep when the pods want all of it, divided by
+    what they use now. Also names the log shippers without a CPU limit, and counts the Consul agents
+    inside pods. Takes about 30 s, and changes nothing. Needs kubectl, and the permissions in
+    manifests/margin/role.yaml.
+    """
+    kube_context = resolve_context(context, kubeconfig)
+    with closing(KubectlProxy.shared(kube_context)) as proxy:
+        survey = survey_cluster(proxy, selector, SystemClock(), terminal(on_stderr=True))
+
+    if as_json:
+        typer.echo(survey.model_dump_json())
+    else:
+        terminal().text(*describe_survey(survey), hang=9)
+    raise typer.Exit(survey.exit_code)

@@ -1,0 +1,127 @@
+"""Reads what a Node object and its kubelet's config (`/configz`) say about the node's CPU."""
+
+import math
+from dataclasses import dataclass
+from typing import Self
+
+from kubernetes.utils import parse_quantity
+
+from lab.adapters.kube import Object
+from lab.margin.result import NoMargin
+
+SHARES_PER_CORE = 1024
+SHARES_MIN = 2
+SHARES_MAX = 262_144
+"""The kubelet converts cores to the `cpu.shares` of cgroup v1 with these three figures."""
+
+VIRTUAL_NODE_LABELS = {"type": "virtual-kubelet", "eks.amazonaws.com/compute-type": "fargate"}
+VIRTUAL_NODE_TAINT = "virtual-kubelet.io/provider"
+SOFTWARE_FIELDS = ("osImage", "kernelVersion", "kubeletVersion", "containerRuntimeVersion")
+
+
+@dataclass(frozen=True, slots=True)
+class Node:
+    """Holds the parts of a Node object that matter. Nodes that differ only in name are equal."""
+
+    cores: float
+    software: tuple[str | None, ...]
+
+    @classmethod
+    def parse(cls, node: Object) -> Self:
+        """Read a Node object, or raise `NoMargin` if there is no point in asking its kubelet."""
+        status = node.get("status", {})
+        system = status.get("nodeInfo", {})
+        labels = node["metadata"].get("labels", {})
+        taints = [taint["key"] for taint in node.get("spec", {}).get("taints", ())]
+        ready = [item["status"] for item in status.get("conditions", ()) if item["type"] == "Ready"]
+
+        virtual_label = next(iter(VIRTUAL_NODE_LABELS.items() & labels.items()), None)
+        if virtual_label or VIRTUAL_NODE_TAINT in taints:
+            selector = "!=".join(virtual_label) if virtual_label else "LABEL!=VALUE"
+            reason = "A virtual node shares no CPU between a kubelet and several pods."
+            raise NoMargin(reason, f"Leave such nodes out with --selector '{selector}'.")
+        if system.get("operatingSystem") == "windows":
+            step = "Leave such nodes out with --selector kubernetes.io/os=linux."
+            raise NoMargin("A Windows node has no cgroups, and so no CPU weights.", step)
+        if ready != ["True"]:
+            step = "Find out why, because it may be starving now: kubectl describe node NAME"
+            raise NoMargin("The node is not Ready, so its kubelet was not asked.", step)
+
+        software = tuple(system.get(name) for name in SOFTWARE_FIELDS)
+        return cls(_parse_cores(status["capacity"]["cpu"]), software)
+
+
+@dataclass(frozen=True, slots=True)
+class KubeletConfig:
+    """Holds the kubelet's settings that decide the CPU weights.
+
+    Args:
+        pods_shares: the `cpu.shares` that the kubelet gives to the cgroup of all pods.
+        enforced_shares: the cgroup and the `cpu.shares` of each enforced reservation.
+        kubelet_cgroup: the cgroup that the kubelet moves itself into, if any.
+        reserved_cores: the number of whole cores that are set aside for the system, if any.
+        is_strict: whether no pod runs on those cores.
+    """
+
+    pods_shares: int
+    enforced_shares: tuple[tuple[str, int], ...]
+    kubelet_cgroup: str | None
+    reserved_cores: int | None
+    is_strict: bool
+
+    @classmethod
+    def parse(cls, configz: Object, cores: float) -> Self:
+        """Read the answer of `/configz` on a node with this many cores."""
+        config = configz["kubeletconfig"]
+        enforced = config.get("enforceNodeAllocatable") or ()
+        reservations = _reserved_cores_by_kind(config)
+        total_cores = sum(reservations.values())
+
+        enforced_shares = []
+        for kind, reserved in reservations.items():
+            if f"{kind}-reserved" in enforced or f"{kind}-reserved-compressible" in enforced:
+                enforced_shares.append((config[f"{kind}ReservedCgroup"], _to_shares(reserved)))
+
+        options = config.get("cpuManagerPolicyOptions") or {}
+        is_static = config.get("cpuManagerPolicy") == "static"
+        is_strict = is_static and options.get("strict-cpu-reservation", "").lower() == "true"
+        has_whole_cores = is_strict or config.get("reservedSystemCPUs")
+
+        return cls(
+            pods_shares=_to_shares(cores - total_cores if "pods" in enforced else cores),
+            enforced_shares=tuple(enforced_shares),
+            kubelet_cgroup=config.get("kubeletCgroups") or None,
+            reserved_cores=math.ceil(total_cores) if has_whole_cores else None,
+            is_strict=is_strict,
+        )
+
+
+def _reserved_cores_by_kind(config: Object) -> dict[str, float]:
+    """Return the reservations that name CPU, in the order in which the kubelet enforces them."""
+    # A list of cores replaces the CPU of both reservations.
+    if cpu_list := config.get("reservedSystemCPUs"):
+        return {"system": _count_cpus(cpu_list)}
+
+    reservations = {}
+    for kind in ("system", "kube"):
+        if quantity := (config.get(f"{kind}Reserved") or {}).get("cpu"):
+            reservations[kind] = _parse_cores(quantity)
+    return reservations
+
+
+def _count_cpus(cpu_list: str) -> int:
+    """Count the cores in a list such as "0-1,32"."""
+    cpus: set[int] = set()
+    for part in cpu_list.split(","):
+        first, _, last = part.partition("-")
+        cpus.update(range(int(first), int(last or first) + 1))
+    return len(cpus)
+
+
+def _parse_cores(quantity: str) -> float:
+    return float(parse_quantity(quantity))  # type: ignore[no-untyped-call]
+
+
+def _to_shares(cores: float) -> int:
+    shares = round(cores * 1000) * SHARES_PER_CORE // 1000
+    return min(max(shares, SHARES_MIN), SHARES_MAX)

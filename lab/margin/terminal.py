@@ -1,0 +1,106 @@
+"""Writes the result of `lab margin` as paragraphs for the terminal."""
+
+import math
+from collections.abc import Iterator, Sequence
+
+from lab.core.formatting import join_with_and, pluralize
+from lab.core.margin import LOW_MARGIN
+from lab.margin.result import Containers, Figures, NodeGroup, PodFindings, Survey
+
+NAMES_MAX = 3
+WORKLOADS_MAX = 10
+
+TEXT_BY_SOURCE = {
+    "cadvisor": "read from cAdvisor",
+    "daemonset": "read by the DaemonSet",
+    "reservation": "derived from the enforced reservation",
+    "default": "derived: systemd's default",
+}
+
+
+def describe_survey(survey: Survey) -> Iterator[str]:
+    """Yield the lines: the groups of nodes, the pods, and then the conclusion."""
+    for group in survey.groups:
+        yield ""
+        yield from _describe_group(group)
+
+    yield ""
+    if survey.pods is None:
+        yield f"The log shippers and Consul agents are unknown. {survey.pods_error}"
+    else:
+        yield from _describe_pods(survey.pods)
+
+    yield ""
+    yield _conclude(survey)
+
+
+def _describe_group(group: NodeGroup) -> Iterator[str]:
+    names = list(group.nodes[:NAMES_MAX])
+    if len(group.nodes) > NAMES_MAX:
+        names.append(f"{len(group.nodes) - NAMES_MAX:,} more")
+    yield f"{group.status.upper()}: {pluralize(len(group.nodes), 'node')} ({join_with_and(names)})"
+
+    rows = list(_figure_rows(group.figures, group.nodes[0])) if group.figures else []
+    if group.reason:
+        rows.append(("reason", group.reason))
+    if group.step:
+        first_line, *further_lines = group.step.splitlines()
+        rows += [("step", first_line), *(("", line) for line in further_lines)]
+
+    for label, text in rows:
+        yield f"  {label:<9}{text}"
+
+
+def _figure_rows(figures: Figures, worst_node: str) -> Iterator[tuple[str, str]]:
+    margins = dict.fromkeys(map(_format_margin, (figures.margin, figures.margin_max)))
+    yield "margin", f"{' to '.join(margins)} on {worst_node}"
+    yield "cores", f"{figures.cores:g}, with cgroup v{figures.cgroup_version}"
+
+    for number, entry in enumerate(figures.weights):
+        cgroup = f"{entry.cgroup} ({', '.join(entry.holds)})"
+        label = "" if number else "weights"
+        yield label, f"{entry.weight} for {cgroup}, {TEXT_BY_SOURCE[entry.source]}"
+
+    at_most = "at most " if figures.runtime_cores is None else ""
+    runtime = f"{at_most}{figures.runtime_cores_max:.3f}"
+    yield "use", f"{figures.kubelet_cores:.3f} cores by the kubelet, {runtime} by the runtime"
+
+
+def _format_margin(margin: float) -> str:
+    """Round down, so that a margin just below a threshold does not look as if it met it."""
+    decimals = 2 if margin < 1 else 1
+    return f"{math.floor(margin * 10**decimals) / 10**decimals:.{decimals}f}"
+
+
+def _describe_pods(pods: PodFindings) -> Iterator[str]:
+    if shippers := pods.shippers_without_cpu_limit:
+        yield "These log shippers have no CPU limit, so they can cause a burst:"
+        yield from _list_containers(shippers)
+    else:
+        yield "No log shipper that the lab knows by name lacks a CPU limit."
+
+    if agents := pods.consul_agents_in_pods:
+        count = pluralize(sum(entry.pods for entry in agents), "Consul agent")
+        yield f"The pods hold {count}, and each pod that moves changes the gossip pool:"
+        yield from _list_containers(agents)
+    else:
+        yield "No Consul agent runs inside a pod."
+
+
+def _list_containers(entries: Sequence[Containers]) -> Iterator[str]:
+    for entry in entries[:WORKLOADS_MAX]:
+        pods = pluralize(entry.pods, "pod")
+        yield f"  {entry.container} in {entry.workload}, namespace {entry.namespace} ({pods})"
+    if len(entries) > WORKLOADS_MAX:
+        yield f"  --json lists {len(entries) - WORKLOADS_MAX:,} more."
+
+
+def _conclude(survey: Survey) -> str:
+    low = survey.count("critical", "low")
+    unknown = survey.count("unknown")
+    ok = survey.count("ok")
+    return (
+        f"Of {pluralize(low + unknown + ok, 'node')}, the margin is below {LOW_MARGIN:g} on "
+        f"{low:,}, unknown on {unknown:,}, and high enough on {ok:,}. "
+        "docs/cascade/your-platform.md explains the margin and the steps."
+    )
