@@ -26,6 +26,8 @@ from lab.checkers.series import (
     steady_mean,
     steady_values,
 )
+from lab.core.margin import cpu_margin
+from lab.core.nodes import KUBELET, RUNTIME
 from lab.history.history import History, Sample
 
 SERIES = "system_services_cpu_cores"
@@ -105,6 +107,21 @@ def tightest_cpu_margin(history: History, times: RunTimes) -> CpuMargin | None:
 
     tightest = min(nodes, key=lambda node: budgets[node]["kept_cores"] / cores_at_rest[node])
     return CpuMargin(tightest, budgets[tightest]["kept_cores"], round(cores_at_rest[tightest], 4))
+
+
+def margin_of_app_nodes(history: History, times: RunTimes) -> float | None:
+    """Return the margin of a mean app node on kind, from its cap and its weights as read back."""
+    record = history.sizing
+    services = (KUBELET, RUNTIME)
+    if record.sizing is None or not record.cpu_weights.keys() >= set(services):
+        return None
+
+    at_rest = [steady_mean(samples, times) for samples in _samples_by_app_node(history).values()]
+    measured_cores = [cores for cores in at_rest if cores]
+    cap_cores = record.sizing.app_cap_cores
+    if not measured_cores or not cap_cores:
+        return None
+    return cpu_margin(cap_cores, record.cpu_weights, services, fmean(measured_cores))
 
 
 def cpu_budgets(history: History) -> dict[str, dict[str, float]]:

@@ -15,10 +15,6 @@ from lab.experiments.runtime import CONTAINERD, runtime_for
 from lab.experiments.vault import Storage
 from lab.faults.effects import Effect
 
-WEIGHT_PER_CORE_V2 = 0.39
-"""With cgroup v2, the pods' slice has this weight per core, relative to the system slice.
-Source: kubernetes/kubernetes#139807."""
-
 SCALED_TIMERS = {
     "node-monitor-period": "2 s (5 s)",
     "node-monitor-grace-period": "20 s (40 s in 2019)",
@@ -121,9 +117,8 @@ def _general_kind_notes(experiment: Experiment) -> Iterator[str]:
     )
     yield (
         "A node is a container with a CPU cap, a multiple of its steady use. Its pods have "
-        f"{pods_weight:g} times the CPU weight of kubelet and runtime, as on a host with "
-        f"{pods_weight:.0f} cores (cgroup v1) or {pods_weight / WEIGHT_PER_CORE_V2:.0f} "
-        "(cgroup v2). The settings show which timers are shortened."
+        f"{pods_weight:g} times the CPU weight of kubelet and runtime, so these keep far less "
+        "CPU than on a real host. The settings show which timers are shortened."
     )
     yield (
         f"{_VAULT_DESCRIPTIONS[experiment.vault.storage]}; the load balancer is HAProxy, "

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 
 from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
+from lab.checkers.system_cpu import margin_of_app_nodes
 from lab.core.nodes import pods_weight_ratio
 from lab.history.history import History
 from lab.history.sizing import MachineCheck, SizingFigures
@@ -85,6 +86,14 @@ def _describe_cpu_weight(history: History) -> Iterator[str]:
         )
 
     times = RunTimes.from_history(history)
+    margin = margin_of_app_nodes(history, times) if times else None
+    if margin is not None:
+        yield (
+            f"The app nodes' margin was {margin:.2f}: on a full node, the weights leave kubelet "
+            "and runtime that multiple of the CPU that they use at rest. "
+            "To compare your own nodes, run lab margin --context NAME."
+        )
+
     share = system_cpu_share_in_flood(history, times) if times else None
     if share is not None:
         yield (

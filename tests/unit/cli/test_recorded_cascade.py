@@ -2,6 +2,7 @@
 
 import csv
 import json
+import re
 import shutil
 import xml.etree.ElementTree as ET
 from pathlib import Path
@@ -46,3 +47,12 @@ def test_the_verdict_the_report_and_the_exports_show_the_same_collapse(lab):
         "completed",
         False,
     )  # For Chaos Toolkit, an expected collapse is no deviation.
+
+
+def test_the_report_gives_the_margin_for_a_comparison_with_lab_margin(lab):
+    shutil.copytree(RECORDED_RUN_FOLDER, "run")
+    assert lab("report", "run").code == 0
+
+    (margin,) = re.findall(r"margin was ([\d.]+):", read("report.html"))
+    # A cap of about 0.065 cores, times 2 / 122 of the weight, divided by a use of about 0.012.
+    assert 0.07 <= float(margin) <= 0.12
