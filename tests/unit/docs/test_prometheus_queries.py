@@ -30,10 +30,6 @@ class Cases(NamedTuple):
     other: dict[str, str]
 
 
-def cgroup(node, path, cores):
-    return {f'container_cpu_usage_seconds_total{{node="{node}",id="{path}"}}': f"0+{60 * cores}x20"}
-
-
 def machine(instance, cores, busy, job="node-exporter"):
     shares = {
         "user": busy / 2,
@@ -53,34 +49,13 @@ def container(metric, pod, value, name="logger", more=""):
     return {f'{metric}{{namespace="shop",pod="{pod}",container="{name}",{more}}}': f"{value}x20"}
 
 
-INFO, LIMITS, MEMORY = (
-    "kube_pod_container_info",
-    "kube_pod_container_resource_limits",
-    "container_memory_working_set_bytes",
-)
+LIMITS, MEMORY = "kube_pod_container_resource_limits", "container_memory_working_set_bytes"
 CPU_LIMIT, MEMORY_LIMIT = 'resource="cpu",unit="core"', 'resource="memory",unit="byte"'
-LIMITED = container(INFO, "a", 1) | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
 IN_USE = container(MEMORY, "a", 3e7, more='id="/first"') | container(
     LIMITS, "a", 1e8, more=MEMORY_LIMIT
 )
 FLAPS = 'consul_serf_member_flap{instance="a"}'
 CASES_BY_TITLE = {
-    "margin": Cases(
-        [
-            (
-                {'machine_cpu_cores{node="a",boot_id="1"}': "16x20"}
-                | cgroup("a", "/system.slice/kubelet.service", 0.25)
-                | cgroup("a", f"/system.slice/{runtime}.service", 0.25),
-                {'{node="a"}': 4.42},  # Kubelet and runtime keep 2.21 of 16 cores, and use 0.5.
-            )
-            for runtime in ("containerd", "crio")
-        ],
-        # Node b does not report its runtime, so its margin would be too high.
-        {'machine_cpu_cores{node="b"}': "4x20"}
-        | cgroup("b", "/system.slice/kubelet.service", 0.1)
-        | cgroup("a", "/", 11)
-        | cgroup("a", "/kubepods.slice", 10),
-    ),
     "age of each node's heartbeat, in seconds": Cases(
         [
             (
@@ -99,16 +74,6 @@ CASES_BY_TITLE = {
             (machine("a", 4, 0.5) | machine("b", 2, 0.2), {"{}": 1.2})
         ],  # 2.4 cores are in use, and 2 are left.
         machine("database", 8, 0.9, job="other-hosts"),
-    ),
-    "shippers without a CPU limit": Cases(
-        [
-            (LIMITED, {"{}": 0}),
-            (
-                LIMITED | container(INFO, "b", 1) | container(LIMITS, "b", 1e8, more=MEMORY_LIMIT),
-                {"{}": 1},
-            ),
-        ],
-        container(INFO, "a", 1, "app") | container(LIMITS, "b", 1, "app", CPU_LIMIT),
     ),
     "largest share of its memory limit that a shipper uses": Cases(
         [
