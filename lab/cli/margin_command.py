@@ -24,8 +24,9 @@ SelectorOption = Annotated[
 @register_command(
     "lab margin --context production",
     "lab margin --context production --selector kubernetes.io/os=linux --json",
-    exits="0 every margin is at least 2, 1 a margin is below 2, 2 usage or refused, "
+    exits="0 every margin is high enough, 1 a margin is too low, 2 usage or refused, "
     "3 something is unknown, 4 failed or interrupted",
+    see=("lab shipper test", "lab run"),
     name="margin",
 )
 def margin_command(
@@ -37,9 +38,8 @@ def margin_command(
     """Show which nodes of your cluster a burst could starve.
 
     The margin is the CPU that kubelet and runtime keep when the pods want all of it, divided by
-    what they use now. Also names the log shippers without a CPU limit, and counts the Consul agents
-    inside pods. Takes about 30 s, and changes nothing. Needs kubectl, and the permissions in
-    manifests/margin/role.yaml.
+    what they use now. It should be at least 2. Also names the log shippers without a CPU limit, and
+    counts the Consul agents inside pods. Needs kubectl, and the role in manifests/margin/role.yaml.
     """
     kube_context = resolve_context(context, kubeconfig)
     with closing(KubectlProxy.shared(kube_context)) as proxy:
