@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from lab.backends.sidecar_limit import find_kustomization, sidecar_limit_cores
 from lab.core.errors import Refused
 from lab.core.series_types import Need
-from lab.experiments.defaults import overrides_to_defaults
+from lab.experiments.defaults import override_to_default, overrides_to_defaults
 from lab.experiments.experiment import Experiment
 from lab.experiments.traits import FieldSetting, iter_settings
 from lab.sim.chain.plan import RunPlan
@@ -27,12 +27,8 @@ def check_for_simulator(experiment: Experiment) -> None:
     unsupported = [setting for setting in iter_settings(experiment) if not _is_simulated(setting)]
     if unsupported:
         fields = ", ".join(setting.path for setting in unsupported)
-        raise Refused(
-            f"simulate {fields}",
-            "the simulator supports only the defaults of these fields, "
-            "and no components but a CPU limit on the logging sidecars",
-            _advice_on_unsimulated(experiment, unsupported),
-        )
+        cause = f"the simulator models only {', '.join(map(_simulated_value, unsupported))}"
+        raise Refused(f"simulate {fields}", cause, _advice_on_unsimulated(experiment, unsupported))
 
     _check_simulated_limits_and_faults(experiment)
 
@@ -41,6 +37,13 @@ def _is_simulated(setting: FieldSetting) -> bool:
     if setting.path == "components":
         return all(sidecar_limit_cores(component) is not None for component in setting.value)
     return setting.traits.simulated or setting.is_default
+
+
+def _simulated_value(setting: FieldSetting) -> str:
+    """Name the value, because the lab's default is often not that of Kubernetes or Consul."""
+    if setting.path == "components":
+        return "components that limit the CPU of the logging sidecars"
+    return override_to_default(setting)
 
 
 def _check_simulated_limits_and_faults(experiment: Experiment) -> None:
@@ -68,7 +71,7 @@ def _advice_on_unsimulated(experiment: Experiment, settings: Sequence[FieldSetti
     overrides = overrides_to_defaults(experiment, settings)
     if overrides:
         options = " ".join(f"--set {shlex.quote(override)}" for override in overrides)
-        return f"to simulate the defaults, add {options}; otherwise {_USE_CONTAINERS}"
+        return f"to simulate these values, add {options}; otherwise {_USE_CONTAINERS}"
     return _USE_CONTAINERS
 
 

@@ -20,7 +20,7 @@ def overrides_to_defaults(experiment: Experiment, settings: Sequence[FieldSettin
 
     The list is empty if the experiment would be invalid with these defaults.
     """
-    overrides = [f"{setting.path}={_default_as_yaml(setting)}" for setting in settings]
+    overrides = [override_to_default(setting) for setting in settings]
 
     # Other fields may need the current values, so try the overrides before suggesting them.
     source = ExperimentSource("with defaults", experiment.model_dump_json())
@@ -31,7 +31,8 @@ def overrides_to_defaults(experiment: Experiment, settings: Sequence[FieldSettin
     return overrides
 
 
-def _default_as_yaml(setting: FieldSetting) -> str:
+def override_to_default(setting: FieldSetting) -> str:
+    """Return the override that gives one setting its default, such as `vault.storage=consul`."""
     if isinstance(setting.default, BaseModel):
-        return "{}"  # In an empty group, every field has its default.
-    return as_yaml(setting.default)
+        return f"{setting.path}={{}}"  # In an empty group, every field has its default.
+    return f"{setting.path}={as_yaml(setting.default)}"

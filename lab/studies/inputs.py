@@ -19,8 +19,6 @@ PROJECT_FOLDERS = ("manifests", "loadtests")
 SHIPPERS_FOLDER = "manifests/shippers/"
 """A run reads only its own shippers' files from this folder."""
 
-SIMULATOR_CODE = "the simulator's code"
-
 
 def input_digests(experiments: Collection[Experiment], *, simulated: bool) -> dict[str, str]:
     """Return the digests of the user's files, and of the lab's manifests or its simulator."""
@@ -72,7 +70,7 @@ def _simulator_digests(experiments: Iterable[Experiment]) -> dict[str, str]:
     source_files = sorted((Path(__file__).parents[1] / "sim").rglob("*.py"))
     return {
         "the simulator's parameters": digest(sorted(parameters)),
-        SIMULATOR_CODE: digest(map(read_without_comments, source_files)),
+        "the simulator's code": digest(map(read_without_comments, source_files)),
     }
 
 

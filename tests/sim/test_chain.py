@@ -1,5 +1,6 @@
 """Tests the chain's models against their equations, and judges simulated runs with the same checkers as real ones."""
 
+import csv
 import functools
 from collections import Counter
 
@@ -8,6 +9,7 @@ import pytest
 
 from lab.checkers.judge import judge
 from lab.checkers.verdict import Verdict
+from lab.core.paths import project
 from lab.core.requests import parse_requests
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
@@ -256,6 +258,25 @@ def test_users_requests_fail_with_the_balancer(changes: tuple[str, ...]) -> None
         unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1
     )
     assert verdict.limits[0].status == "broken"
+
+
+@pytest.mark.parametrize("weight", ["3", "12", "37.5", "120"])
+def test_each_measured_weight_fires_the_links_of_containers_in_four_of_five_seeds(weight) -> None:
+    with (project() / "docs/cascade/results/margin.csv").open() as file:
+        (links,) = {
+            row["fired_links"] for row in csv.DictReader(file) if row["pods_weight"] == weight
+        }
+
+    verdicts = [judged("cascade", seed, f"shape.pods_weight={weight}") for seed in range(1, 6)]
+    found = [" ".join(map(str, fired(verdict))) for verdict in verdicts]
+    assert found.count(links) >= 4, found
+
+
+def test_with_the_default_cap_period_a_starved_kubelet_keeps_its_node_for_longer() -> None:
+    """On containers, the first node was lost 96 s after Kafka's return instead of 20 s."""
+    usual = fired(judged("cascade", 1))
+    short_period = fired(judged("cascade", 1, "shape.cap_period_s=0.1"))
+    assert short_period[3] > usual[3] + 20
 
 
 def test_no_request_fails_on_an_ordinary_day() -> None:

@@ -90,6 +90,22 @@ def test_one_name_of_each_block_is_kept_and_notes_and_packets_are_of_members_of_
     assert pool.sum_counter("pings") == pytest.approx(1700 * 60, rel=0.1)
 
 
+def test_a_member_that_was_blocked_frees_all_bytes_of_its_socket() -> None:
+    """Many packets of a thinned pool have only messages about members that are not simulated."""
+    actions = churn(np.random.default_rng(1))
+    actions += [ScriptAction(at_ms, script.BLOCK, 0, at_ms + 4000) for at_ms in (20_000, 40_000)]
+    names = 1 + max(action.member for action in actions)
+    pool = ThinnedPool(
+        PoolSize(MEMBERS, names, scale=20), Rules(), np.random.default_rng(2), actions
+    )
+    server = pool.arrays.members[0]
+
+    pool.run_until(43)
+    assert server["socket_bytes"] > 0
+    pool.run_until(50)
+    assert (server["socket_rows"], server["socket_bytes"]) == (0, 0)
+
+
 def test_a_pool_is_thinned_where_it_is_too_large_for_an_exact_one() -> None:
     kinds = [
         type(create_pool(PoolSize(members, members), Rules(), np.random.default_rng(1)))

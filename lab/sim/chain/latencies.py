@@ -20,6 +20,10 @@ REQUESTS_WRITTEN_MAX = 60
 """Only the first requests of a kind in each second are recorded. At the lab's size, that is all."""
 REQUEST_TIMEOUT_MS = 10_000.0
 """Reads and users' requests time out after this long (lab/probes/table.py, loadtests/shared.py)."""
+PROTECTED_CRI_MS = 165.0
+PROTECTED_CRI_SPREAD = 0.5
+"""On a full node, a runtime with enough CPU only waits for the cap's next period. Its calls had
+this median and spread in the flood of `cascade` with the fix `kubelet-weight`."""
 
 
 class RequestBatch(NamedTuple):
@@ -60,9 +64,12 @@ class Latencies:
         return self._draw_ms(self.costs.page_ms, self.costs.page_spread)
 
     def draw_cri_ms(self, node: int) -> float:
-        if self.platform.nodes.is_full[node]:
-            return self._draw_ms(self.costs.starved_cri_ms, self.costs.starved_cri_spread)
-        return self._draw_ms(self.costs.cri_ms, self.costs.cri_spread)
+        nodes = self.platform.nodes
+        if not nodes.is_full[node]:
+            return self._draw_ms(self.costs.cri_ms, self.costs.cri_spread)
+        if nodes.is_system_protected(self.costs):
+            return self._draw_ms(PROTECTED_CRI_MS, PROTECTED_CRI_SPREAD)
+        return self._draw_ms(self.costs.starved_cri_ms, self.costs.starved_cri_spread)
 
     def record_requests(self, at_s: int, batch: RequestBatch) -> None:
         """Send each request to a random pod, and add a line like "7.250,steady,page,31.80,200,"."""

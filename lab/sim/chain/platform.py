@@ -33,6 +33,7 @@ class ClusterSetup:
     cap_multiple: float  # A node's CPU limit, its *cap*, is this many times its use at the start.
     lines_per_s: float  # All pods together usually write this many log lines.
     timers: Timers = field(default_factory=Timers)
+    pinned_period_s: float | None = None  # The cap has this period, if each node has one core.
     evicts_pods: bool = True  # If False, the pods of a NotReady node stay on it.
     routes_by_consul: bool = False  # Users' requests go through a balancer that follows Consul.
 
@@ -79,7 +80,8 @@ class Platform:
         self.rng = rng
         self.timers = setup.timers
         self.routes_by_consul = setup.routes_by_consul
-        self.nodes = AppNodes(setup.nodes, _cap_cores(setup, costs), setup.timers, rng)
+        cap_cores = _cap_cores(setup, costs)
+        self.nodes = AppNodes(setup.nodes, cap_cores, setup.timers, rng, setup.pinned_period_s)
 
         self.pods = Pods()
         rows = self.pods.add_pending(setup.pods)

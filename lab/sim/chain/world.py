@@ -210,6 +210,7 @@ def _cluster_setup(experiment: Experiment, plan: RunPlan) -> ClusterSetup:
         cap_multiple=experiment.shape.cap_multiple,
         lines_per_s=plan.requests_per_s * workload.lines_per_request,
         timers=timers,
+        pinned_period_s=experiment.shape.cap_period_s if experiment.shape.pinned else None,
         evicts_pods=experiment.kubernetes.evict_pods,
         # Requests follow Consul's catalog only if each pod has its own service. With a shared one,
         # the model sends them to the pods of Ready nodes.

@@ -9,6 +9,9 @@ less CPU it gets, the longer its calls take, and the further apart its renewals 
 The fit first searches for the median and the spread that best reproduce the quantiles of the real
 gaps, and then solves this equation. For example, with a `lease_call_s` of 2 s, a median of 6 s
 means that the kubelet got a quarter of the CPU that it needs.
+
+The fit does not know which kubelets have fallen behind (chain/nodes.py). If they renew their leases
+often enough for an estimate, it is too low, so the simulated nodes are lost too easily.
 """
 
 import math

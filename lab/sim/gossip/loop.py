@@ -124,4 +124,5 @@ def _read_socket(pool: PoolArrays, member: int) -> None:
         else:
             # If only one member in `scale` is simulated, a message stands for that many.
             messages_read += pool.scale
-            handle_message(pool, member, row.kind, row.subject, row.incarnation, row.accuser)
+            if row.kind != NONE:  # An empty head stands for messages that are not simulated.
+                handle_message(pool, member, row.kind, row.subject, row.incarnation, row.accuser)

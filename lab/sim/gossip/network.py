@@ -130,9 +130,10 @@ def _put_into_socket(pool: PoolArrays, slot: int, member: int, buffer_bytes: int
     if receiver.socket_rows + rows > SOCKET_ROWS_MAX:
         return
 
-    # A packet with nothing but gossip has an empty head, which the reader does not need.
-    has_head = pool.packets[slot, HEAD].kind != NONE
-    first_row = HEAD if has_head else HEAD + 1
+    # A packet with nothing but gossip has an empty head, which the reader does not need. But in a
+    # thinned pool none of its messages may be simulated, and only a row can free its bytes.
+    keeps_head = pool.packets[slot, HEAD].kind != NONE or rows == 1
+    first_row = HEAD if keeps_head else HEAD + 1
     for row in range(first_row, rows):
         position = (receiver.socket_start + receiver.socket_rows) % SOCKET_ROWS_MAX
         pool.sockets[member, position] = pool.packets[slot, row]

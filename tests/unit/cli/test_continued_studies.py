@@ -122,7 +122,7 @@ def test_an_edge_search_varies_the_stored_experiment_in_its_default_folder(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("plan", ["sweep-plan-format-3.json", "sweep-plan-service-per-pod.json"])
-def test_a_simulated_sweep_of_a_release_continues(
+def test_a_simulated_sweep_of_a_release_is_refused_only_for_the_changed_simulator(
     backends: FakeBackends, lab: Lab, plan: str
 ) -> None:
     Path("here").mkdir()
@@ -133,8 +133,9 @@ def test_a_simulated_sweep_of_a_release_continues(
         SimulatedRun(settings=(), seed=0, history_sha256="", verdict=LOST).model_dump_json()
     )
     command = (*SWEEP, "--world", "sim", *(f"--arm={arm}" for arm in stored["arms"]), "--dry-run")
+    assert "the simulator's code" in " ".join(lab(*command).text.split())
+
+    del stored["inputs"]["the simulator's code"]
+    Path("here/sweep.json").write_text(json.dumps(stored))
     answer = lab(*command)
     assert answer.code == 0, answer.text
-    stored["inputs"]["the simulator's code"] = "0123456789abcdef"
-    Path("here/sweep.json").write_text(json.dumps(stored))
-    assert "the simulator's code" in " ".join(lab(*command).text.split())

@@ -61,3 +61,9 @@ def test_a_value_from_the_command_line_is_not_answered_with_a_second_override():
     advice = refusal("seed: 1", "shape.capped=false").next_step
     assert "without the option that sets shape.capped" in advice
     assert "--set" not in advice
+
+
+def test_the_refusal_of_kubernetes_default_eviction_rate_names_the_rate_that_is_simulated():
+    cause = refusal("kubernetes: {node_eviction_rate: 0.1}").cause
+    assert "kubernetes.node_eviction_rate=5" in cause
+    assert "default" not in cause
