@@ -1,7 +1,8 @@
 """Gives pip and uv each other's index, proxy and certificates. Neither reads the other's settings.
 
 A program's own setting always wins. Settings are passed in environment variables, because an
-address may contain a password, which must not appear in a file or in a command line.
+address may contain a password, which must not appear in a file or in a command line. For the same
+reason, the logins are removed from what the programs print.
 
 scripts/bootstrap runs this file before the lab is installed, with any Python from 3.8 on. So it
 imports nothing of the lab, and uses no newer syntax:
@@ -11,9 +12,10 @@ imports nothing of the lab, and uses no newer syntax:
 
 from __future__ import annotations
 
-import ast
+import json
 import os
 import re
+import signal
 import subprocess
 import sys
 from importlib import import_module
@@ -33,6 +35,35 @@ SYSTEM_CA_BUNDLES = (
 PIP_CONFIG_TIMEOUT_S = 120.0
 """Chosen: pip answers within a second, but much later on a busy machine."""
 
+_PRINT_PIP_SETTINGS = """
+import json
+from pip._internal.commands import create_command
+
+parser = create_command("install").parser
+parser.set_defaults(index_url=None)
+options, _ = parser.parse_args([])
+print(json.dumps({
+    "index-url": options.index_url,
+    "extra-index-url": " ".join(options.extra_index_urls),
+    "no-index": "true" if options.no_index else None,
+    "find-links": " ".join(options.find_links),
+    "trusted-host": " ".join(options.trusted_hosts),
+    "proxy": options.proxy,
+    "cert": options.cert,
+    "client-cert": options.client_cert,
+}))
+"""
+"""`pip config list` does not say which of several files wins, so pip's own parser is asked."""
+
+_LOGIN = re.compile(r"(\S*?://)?\S+@")
+_PASSWORD_WITHOUT_AT = re.compile(r"(://[^\s/:@\[]+:)(?!\d+\b)[^\s/]+")
+"""This matches what stands in the place of a port, and is not a number."""
+
+
+def with_network_settings(tools: Path, command: list[str]) -> list[str]:
+    """Return a command line that runs `command` through this file."""
+    return [sys.executable, "-I", __file__, str(tools), *command]
+
 
 def network_variables(tools: Path) -> dict[str, str]:
     """Return the variables that pip and uv need in addition to the present ones.
@@ -43,6 +74,7 @@ def network_variables(tools: Path) -> dict[str, str]:
     pip = _read_pip_settings(tools)
     uv = _read_uv_settings()
     variables = {
+        **_index_variables_of_uv(pip, uv, tools),
         **_missing_variables_of_uv(pip, uv),
         **_missing_variables_of_pip(pip, uv),
         **_proxy_variables(pip, uv),
@@ -58,24 +90,15 @@ def _read_pip_settings(tools: Path) -> dict[str, str]:
         return {}
 
     # An error is not shown, because it may quote a line with a password.
-    argv = [str(python), "-m", "pip", "config", "list"]
+    argv = [str(python), "-I", "-c", _PRINT_PIP_SETTINGS]
     listing = subprocess.run(
-        argv,
-        capture_output=True,
-        text=True,
-        timeout=PIP_CONFIG_TIMEOUT_S,
-        check=False,
-        env={**os.environ, "PIP_QUIET": "0"},  # A quiet pip lists nothing.
+        argv, capture_output=True, text=True, timeout=PIP_CONFIG_TIMEOUT_S, check=False
     )
     if listing.returncode != 0:
         sys.stderr.write("warning: pip cannot read its settings. Next: pip config list\n")
         return {}
 
-    settings = {}
-    for section in ("global", "install", ":env:"):  # A later section overrides an earlier one.
-        for name, value in re.findall(rf"^{section}\.([\w-]+)=(.+)$", listing.stdout, re.MULTILINE):
-            settings[name] = ast.literal_eval(value)
-    return settings
+    return {name: value for name, value in json.loads(listing.stdout).items() if value}
 
 
 def _read_uv_settings() -> dict[str, str]:
@@ -84,7 +107,11 @@ def _read_uv_settings() -> dict[str, str]:
     for file in _uv_config_files():
         config = _read_toml(file)
         settings.update(_uv_section_settings(config))
-        settings.update(_uv_section_settings(config.get("pip", {})))
+
+        pip_section = _uv_section_settings(config.get("pip", {}))
+        settings.update(pip_section)
+        if "index-url" in pip_section:
+            settings["index-url-of-pip-section"] = pip_section["index-url"]
 
     # An index in a variable is `URL` or `NAME=URL`.
     for option, variable in (
@@ -99,6 +126,8 @@ def _read_uv_settings() -> dict[str, str]:
 
     if os.environ.get("UV_INSECURE_HOST"):
         settings["trusted-host"] = os.environ["UV_INSECURE_HOST"]
+    if os.environ.get("UV_FIND_LINKS"):
+        settings["find-links"] = os.environ["UV_FIND_LINKS"].replace(",", " ")
     return settings
 
 
@@ -131,16 +160,25 @@ def _uv_section_settings(section: dict[str, Any]) -> dict[str, str]:
     """Translate the top level of a uv.toml, or its section [pip], to the names of pip's options."""
     default_url = section.get("index-url", "")
     extra_urls = list(section.get("extra-index-url", []))
+    links = list(section.get("find-links", []))
+    has_no_index = section.get("no-index", False)
     for index in section.get("index", []):
         url = _with_login(index.get("name", ""), index.get("url", ""))
-        if index.get("default"):
+        if index.get("explicit") and not index.get("default"):
+            continue
+        if index.get("format") == "flat":  # pip calls such a list of files "links".
+            links.append(url)
+            has_no_index = has_no_index or index.get("default", False)
+        elif index.get("default"):
             default_url = url
-        elif not index.get("explicit"):
+        else:
             extra_urls.append(url)
 
     settings = {
         "index-url": default_url,
         "extra-index-url": " ".join(extra_urls),
+        "no-index": "true" if has_no_index else "",
+        "find-links": " ".join(links),
         "trusted-host": " ".join(section.get("allow-insecure-host", [])),
         "proxy": section.get("https-proxy") or section.get("http-proxy", ""),
         "no-proxy": ",".join(section.get("no-proxy", [])),
@@ -158,20 +196,42 @@ def _with_login(index_name: str, url: str) -> str:
     return url.replace("://", f"://{user}:{password}@", 1)
 
 
-def _missing_variables_of_uv(pip: dict[str, str], uv: dict[str, str]) -> dict[str, str]:
-    """Return the variables that give uv each setting that only pip has."""
-    variables = {}
-    if not os.environ.get("UV_DEFAULT_INDEX") and not os.environ.get("UV_INDEX_URL"):
-        # uv's own index is repeated, because `uv sync` ignores the section [pip] of its files.
-        variables["UV_DEFAULT_INDEX"] = uv.get("index-url") or pip.get("index-url", "")
+def _index_variables_of_uv(pip: dict[str, str], uv: dict[str, str], tools: Path) -> dict[str, str]:
+    """Return the variables that give uv the indexes of pip, unless it has its own."""
+    if "no-index" in uv:
+        return {}
 
-    if "extra-index-url" in pip and "extra-index-url" not in uv:
-        variables["UV_INDEX"] = " ".join(pip["extra-index-url"].split())
+    variables = {}
+    if "index-url" in uv:
+        # `uv sync` ignores the section [pip] of its files, so that index is repeated.
+        if not os.environ.get("UV_DEFAULT_INDEX") and not os.environ.get("UV_INDEX_URL"):
+            variables["UV_DEFAULT_INDEX"] = uv.get("index-url-of-pip-section", "")
+    elif "no-index" in pip:
+        # uv has no variable for `--no-index`, but an empty folder is an index without packages.
+        empty_index = tools.resolve() / "empty-index"
+        empty_index.mkdir(parents=True, exist_ok=True)
+        variables["UV_DEFAULT_INDEX"] = empty_index.as_uri()
+    else:
+        variables["UV_DEFAULT_INDEX"] = pip.get("index-url", "")
+
+    if "extra-index-url" in pip and "no-index" not in pip and "extra-index-url" not in uv:
+        variables["UV_INDEX"] = pip["extra-index-url"]
         # Like pip, uv must try the next index if one has only other versions of a package.
         variables["UV_INDEX_STRATEGY"] = os.environ.get("UV_INDEX_STRATEGY", "unsafe-first-match")
+    return variables
+
+
+def _missing_variables_of_uv(pip: dict[str, str], uv: dict[str, str]) -> dict[str, str]:
+    """Return the variables that give uv each further setting that only pip has."""
+    variables = {}
+    if "find-links" not in uv:
+        # pip skips a folder that does not exist, but uv would fail.
+        links = [os.path.expanduser(link) for link in pip.get("find-links", "").split()]  # noqa: PTH111
+        usable = [link for link in links if "://" in link or Path(link).exists()]
+        variables["UV_FIND_LINKS"] = ",".join(usable)
 
     if "trusted-host" not in uv:
-        variables["UV_INSECURE_HOST"] = " ".join(pip.get("trusted-host", "").split())
+        variables["UV_INSECURE_HOST"] = pip.get("trusted-host", "")
     if pip.get("client-cert") and not os.environ.get("SSL_CLIENT_CERT"):
         variables["SSL_CLIENT_CERT"] = str(Path(pip["client-cert"]).expanduser())
     return variables
@@ -182,12 +242,15 @@ def _missing_variables_of_pip(pip: dict[str, str], uv: dict[str, str]) -> dict[s
     borrowed = {
         "index-url": uv.get("index-url", ""),
         "extra-index-url": uv.get("extra-index-url", ""),
+        "find-links": uv.get("find-links", ""),
         "trusted-host": re.sub(r"https?://", "", uv.get("trusted-host", "")),
         "client-cert": os.environ.get("SSL_CLIENT_CERT", ""),
     }
     if "index-url" not in pip:
+        borrowed["no-index"] = uv.get("no-index", "")
+
         # uv accepts an index without TLS, but pip ignores it unless its host is trusted.
-        urls = f"{borrowed['index-url']} {borrowed['extra-index-url']}"
+        urls = " ".join(borrowed[name] for name in ("index-url", "extra-index-url", "find-links"))
         plain_hosts = re.findall(r"http://(?:[^/\s]*@)?([^/\s]+)", urls)
         borrowed["trusted-host"] = " ".join([*borrowed["trusted-host"].split(), *plain_hosts])
 
@@ -254,11 +317,27 @@ def _join_bundles(bundles: list[Path], joined: Path) -> Path:
     return draft.replace(joined).resolve()
 
 
-def main(tools: str, *command: str) -> None:
-    """Replace this process by the command, with the variables of `network_variables` added."""
-    os.environ.update(network_variables(Path(tools)))
-    os.execvp(command[0], list(command))  # noqa: S606
+def hide_logins(line: str) -> str:
+    """Hide the login of each URL. pip and uv do so themselves only if they can parse the URL."""
+    line = _LOGIN.sub(r"\1***@", line)
+    return _PASSWORD_WITHOUT_AT.sub(r"\1***", line)
+
+
+def main(tools: str, *command: str) -> int:
+    """Run the command with the variables of `network_variables`, and return its exit code.
+
+    All its output goes to standard error.
+    """
+    env = {**os.environ, **network_variables(Path(tools))}
+    with subprocess.Popen(
+        command, env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace"
+    ) as program:
+        assert program.stdout is not None
+        for line in program.stdout:
+            sys.stderr.write(hide_logins(line))
+    return program.returncode
 
 
 if __name__ == "__main__":
-    main(*sys.argv[1:])
+    signal.signal(signal.SIGINT, signal.SIG_DFL)  # Ctrl-C must not print a traceback.
+    sys.exit(main(*sys.argv[1:]))

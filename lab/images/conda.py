@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import shell
-from lab.adapters.pip_and_uv import network_variables
+from lab.adapters.pip_and_uv import with_network_settings
 from lab.core.errors import LabError
 from lab.core.paths import cache
 from lab.core.progress import ProgressStep
@@ -136,10 +136,10 @@ def _install(step: ProgressStep, log: Path, packages: PrebuiltPackages, work: Pa
     argv += [f"{name} {pin}" for name in packages.names]
 
     # The conda client reads the same variables for its proxy and certificates as uv.
-    env = network_variables(cache() / "tools")
+    argv = with_network_settings(cache() / "tools", argv)
     for attempt in range(1, FETCH_TRIES + 1):
         try:
-            shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log, env=env)
+            shell.run(argv, timeout_s=FETCH_TIMEOUT_S, log=log)
             break
         except LabError as error:
             if attempt == FETCH_TRIES:

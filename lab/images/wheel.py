@@ -8,7 +8,7 @@ from importlib.util import find_spec
 from pathlib import Path
 
 from lab.adapters import shell
-from lab.adapters.pip_and_uv import network_variables
+from lab.adapters.pip_and_uv import with_network_settings
 from lab.core.errors import Unavailable
 from lab.core.paths import cache
 
@@ -30,15 +30,16 @@ def install_into_venv(requirement: str, venv: Path) -> None:
         cause = "this Python has no pip, and there is no uv"
         raise Unavailable(f"install {requirement}", cause, f"{sys.executable} -m ensurepip")
 
-    env = network_variables(cache() / "tools")
-    shell.run([*install, "--quiet", requirement], timeout_s=INSTALL_TIMEOUT_S, env=env)
+    argv = with_network_settings(cache() / "tools", [*install, "--quiet", requirement])
+    shell.run(argv, timeout_s=INSTALL_TIMEOUT_S)
 
 
 def _install_command(python: Path) -> list[str] | None:
     """Return the command with which the lab's own pip, or else uv, installs for another Python."""
     if find_spec("pip"):
-        pip = [sys.executable, "-m", "pip"]
-        return [*pip, "--python", str(python), "install", "--disable-pip-version-check"]
+        pip = [sys.executable, "-m", "pip", "--python", str(python)]
+        # The user's settings of pip must not send the package anywhere else.
+        return [*pip, "install", "--disable-pip-version-check", "--no-user", "--target="]
 
     if uv := _find_uv():
         return [str(uv), "pip", "install", "--python", str(python)]

@@ -8,6 +8,7 @@ import threading
 import pytest
 
 from lab.core.paths import project
+from tests.unit.live.terminal import terminal
 
 BOOTSTRAP = project() / "scripts" / "bootstrap"
 PYTHON = """#!{real} -IS
@@ -106,3 +107,21 @@ def test_without_a_supported_python_the_error_names_the_versions(tmp_path):
     assert ran.returncode == 2
     assert "python3 is 3.15.0" in ran.stdout
     assert "3.11 to 3.14" in ran.stderr
+
+
+@pytest.mark.parametrize(("keys", "installs"), [("y\n", True), ("\n", False)])
+def test_on_a_terminal_root_is_asked_before_python3_venv_is_installed(tmp_path, keys, installs):
+    mocks = {
+        "python3": 'case "$2" in *ensurepip*) exit 1 ;; *) echo "$0" ;; esac',
+        "id": "echo 0",
+        "apt-get": 'echo "ran apt-get"; exit 1',
+    }
+    for name, text in mocks.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{text}\n")
+        (tmp_path / name).chmod(0o755)
+
+    with terminal([BOOTSTRAP, tmp_path], env={"PATH": f"{tmp_path}:/usr/bin:/bin"}) as shown:
+        shown.until_text("Install the package python3-venv with apt-get?")
+        shown.press(keys)
+        shown.end()
+    assert (b"ran apt-get" in shown.raw) == installs

@@ -111,7 +111,13 @@ class Office:
             "PLAIN": f"http://127.0.0.1:{plain.server_port}",
             "PASSWORD": PASSWORD,
             "CA": home / "ca",
+            "HOME": home,
+            "WHEELS": home / "wheels",
         }
+        (home / "wheels").mkdir()
+        for name, content in WHEELS.items():
+            (home / "wheels" / name).write_bytes(content)
+
         self.checkout.mkdir()
         (self.checkout / "pyproject.toml").write_text(PYPROJECT)
 
@@ -120,7 +126,7 @@ class Office:
         sha256 = hashlib.sha256(WHEELS[LOCKED]).hexdigest()
         (self.checkout / "uv.lock").write_text(LOCK.format(public=public, sha256=sha256))
 
-    def bootstrap(self, settings, lab_cache):
+    def bootstrap(self, settings, lab_cache, options=("--no-dev", "--inexact")):
         """Run the script. A setting is the text of pip.conf, of uv.toml, or of a variable."""
         variables = {
             "PATH": f"{Path(sys.executable).parent}:/usr/bin:/bin",
@@ -139,13 +145,17 @@ class Office:
             if name == "pip.conf":
                 (self.home / name).write_text(text)
                 variables["PIP_CONFIG_FILE"] = str(self.home / name)
+            elif name.endswith("/pip.conf"):
+                (self.home / name).parent.mkdir(parents=True)
+                (self.home / name).write_text(text)
+                variables.pop("PIP_CONFIG_FILE", None)
             elif name == "uv.toml":
                 (self.home / ".config" / "uv").mkdir(parents=True, exist_ok=True)
                 (self.home / ".config" / "uv" / name).write_text(text)
             else:
                 variables[name] = text
 
-        argv = [BOOTSTRAP, lab_cache, "--no-dev", "--inexact"]
+        argv = [BOOTSTRAP, lab_cache, *options]
         output = {"stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True}
         ran = subprocess.run(argv, cwd=self.checkout, env=variables, check=False, **output)
         assert PASSWORD not in ran.stdout
@@ -194,6 +204,7 @@ def cache_with_uv(tmp_path_factory):
 
 PIP_FILE = {"pip.conf": "[global]\nindex-url = {INDEX}"}
 BEHIND_PROXY = "http://me:{PASSWORD}@packages.invalid/simple"
+FLAT_INDEX = "[[index]]\nurl = '{WHEELS}'\nformat = 'flat'\ndefault = true"
 SETTINGS_OF_PIP = {
     "file": PIP_FILE,
     "quiet": {"pip.conf": "[global]\nquiet=1\nindex-url={PLAIN}\n[install]\nindex-url={INDEX}"},
@@ -202,6 +213,15 @@ SETTINGS_OF_PIP = {
     "proxy": {"pip.conf": f"[global]\nindex-url = {BEHIND_PROXY}\nproxy = {{PLAIN}}"},
     "certificate": {"pip.conf": "[global]\nindex-url = {TLS_INDEX}\ncert = {CA}"},
     "trusted host": {"pip.conf": "[global]\nindex-url = {TLS_INDEX}\ntrusted-host = 127.0.0.1"},
+    "folder of wheels": {
+        "pip.conf": "[global]\nno-index = true\nfind-links = {HOME}/gone {WHEELS}\n"
+        "index-url = http://127.0.0.1:1/simple\nextra-index-url = http://127.0.0.1:1/extra"
+    },
+    # From 25.2 on, `pip config list` prints both, and the one that pip ignores comes last.
+    "two files": {
+        ".pip/pip.conf": "[global]\nindex-url = {PLAIN}",
+        ".config/pip/pip.conf": "[global]\nindex-url = {INDEX}",
+    },
     "that of uv wins": {"PIP_INDEX_URL": "{PLAIN}", "uv.toml": "[pip]\nindex-url = '{INDEX}'"},
 }
 SETTINGS_OF_UV = {
@@ -209,6 +229,7 @@ SETTINGS_OF_UV = {
         "uv.toml": f"http-proxy = '{{PLAIN}}'\n[[index]]\nurl = '{BEHIND_PROXY}'\ndefault = true",
     },
     "variables with certificate": {"UV_DEFAULT_INDEX": "{TLS_INDEX}", "SSL_CERT_FILE": "{CA}"},
+    "flat index": {"uv.toml": FLAT_INDEX},
     "named index": {
         "uv.toml": "[[index]]\nname = 'our-index'\nurl = '{PLAIN}/simple'\ndefault = true",
         "UV_INDEX_OUR_INDEX_USERNAME": "me",
@@ -242,3 +263,51 @@ def test_an_unknown_certificate_is_refused_with_advice(office, cache_with_uv):
     assert "UnknownIssuer" in ran.stdout
     assert "In a company network" in ran.stdout
     assert office.installed() == []
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"PIP_INDEX_URL": "http://me:{PASSWORD}@127.0.0.1:80x/simple"},
+        {"PIP_INDEX_URL": "http://me:{PASSWORD}/x@127.0.0.1:1/simple"},
+        {"PIP_INDEX_URL": "http://me:{PASSWORD}127.0.0.1/simple"},
+        {"UV_DEFAULT_INDEX": "http://me:{PASSWORD}@127.0.0.1:80x/simple"},
+        {"uv.toml": "index-url = 'http://me:{PASSWORD}@127.0.0.1:1/simple"},
+    ],
+    ids=["port", "slash", "no @", "variable of uv", "file of uv"],
+)
+def test_a_typo_does_not_print_the_password(office, cache_with_uv, settings):
+    ran = office.bootstrap(settings, cache_with_uv)
+    assert (ran.returncode != 0, "***" in ran.stdout) == (True, True), ran.stdout
+
+
+@pytest.mark.parametrize(
+    "settings",
+    [
+        {"UV_PROJECT_ENVIRONMENT": "{HOME}/other/.venv"},
+        {"UV_PROJECT": "{HOME}/other"},
+        {"UV_WORKING_DIR": "{HOME}/other"},
+    ],
+    ids=" ".join,
+)
+def test_another_environment_keeps_its_packages(office, cache_with_uv, settings):
+    other = office.home / "other"
+    shutil.copytree(office.checkout, other)
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", other / ".venv"], check=True)
+    (packages,) = other.glob(".venv/lib/*/site-packages")
+    with zipfile.ZipFile(io.BytesIO(wheel("mine", "1", {}))) as archive:
+        archive.extractall(packages)
+
+    ran = office.bootstrap(PIP_FILE | settings, cache_with_uv, options=())
+    assert [path.name for path in packages.iterdir()] == ["mine-1.dist-info"]
+    assert (ran.returncode, office.installed()) == (0, ["genuine"]), ran.stdout
+
+
+def test_settings_for_other_projects_do_not_stop_it(office):
+    settings = {
+        "PIP_USER": "1",
+        "PIP_TARGET": "{HOME}/elsewhere",
+        "uv.toml": "exclude-newer = '2001-01-01T00:00:00Z'",
+    }
+    ran = office.bootstrap(PIP_FILE | settings, office.home / "empty-cache")
+    assert (ran.returncode, office.installed()) == (0, ["genuine"]), ran.stdout

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from lab.adapters import pip_and_uv
+from lab.core.errors import LabError
 from lab.images import wheel
 
 
@@ -38,13 +39,17 @@ def test_on_a_mac_uv_uses_the_keychain(system_bundle, tmp_path, monkeypatch):
     assert pip_and_uv.network_variables(tmp_path) == {"UV_SYSTEM_CERTS": "true"}
 
 
-def test_a_package_for_one_step_gets_the_settings_too(system_bundle, tmp_path, monkeypatch):
-    os.environ["UV_DEFAULT_INDEX"] = "ours=https://packages.example/simple"
-    calls = []
-    monkeypatch.setattr(wheel.shell, "which", lambda _: "uv")
-    monkeypatch.setattr(wheel.shell, "run", lambda _, **options: calls.append(options))
-    wheel.install_into_venv("one==1", tmp_path / "venv")
-    assert calls[-1]["env"]["PIP_INDEX_URL"] == "https://packages.example/simple"
+def test_a_package_for_one_step_gets_the_settings_too(tmp_path, monkeypatch):
+    uv = tmp_path / "uv"
+    uv.write_text('#!/bin/sh\necho "cannot use $PIP_INDEX_URL"; exit 1\n')
+    uv.chmod(0o755)
+    monkeypatch.setattr(wheel, "_install_command", lambda _: [str(uv)])
+    monkeypatch.delenv("PIP_INDEX_URL", raising=False)
+    monkeypatch.setenv("PIP_CONFIG_FILE", os.devnull)
+    monkeypatch.setenv("UV_DEFAULT_INDEX", "ours=https://me:zqxj@packages.example/simple")
+
+    with pytest.raises(LabError, match=r"cannot use https://\*\*\*@packages\.example/simple"):
+        wheel.install_into_venv("one==1", tmp_path / "venv")
 
 
 def test_the_file_can_run_before_the_lab_is_installed():

@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from lab.adapters import shell
+from lab.adapters.pip_and_uv import with_network_settings
 from lab.core.errors import LabError, Unavailable
 from lab.images import conda, golang, lockfile, programs, target, tools, wheel
 from lab.images.parts import BuildContext
@@ -24,7 +25,8 @@ class Channel:
         self.asked = []
 
     def run(self, argv, **_):
-        if argv[1].endswith("install.py"):
+        argv = argv[len(with_network_settings(Path(), [])) :]
+        if argv[1:] and argv[1].endswith("install.py"):
             self.asked.append(argv[3:])
             if len(self.asked) <= self.crashes:
                 raise LabError("run install.py", "exit -11")
