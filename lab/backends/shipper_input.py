@@ -93,7 +93,7 @@ def with_checked_images(
     """Decide which images the lab replaces. Return the changed deployments, and lines for the plan.
 
     Raises:
-        Refused: an image is not available. In a dry run, a silent registry only adds a line.
+        Refused: an image is not available. A dry run asks nobody, and only adds a line.
     """
     checker = ImageChecker(dry_run=dry_run)
     checked = []
@@ -183,7 +183,7 @@ def shipper_plan_lines(experiment: Experiment) -> Iterator[str]:
     """Yield the lines of a dry run that describe the user's shipper, if there is one.
 
     Raises:
-        Refused: an image does not exist. This comes after the lines of its deployment.
+        Refused: the lab's image lacks a component. This comes after the lines of the deployment.
     """
     if experiment.workload.shipper_config:
         shipper = experiment.workload.shippers[0]

@@ -18,7 +18,7 @@ from lab.core.image_names import split_image_name, with_default_tag
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import containers, pull, shippers, target
-from lab.images.auto import REGISTRY_LONG_TIMEOUT_S, REGISTRY_TIMEOUT_S, registry_timeout_s
+from lab.images.auto import REGISTRY_LONG_TIMEOUT_S, registry_timeout_s
 from lab.images.components import missing_components
 from lab.images.parts import read_json
 from lab.images.table import ALL_IMAGES, ON_REQUEST_IMAGES, Image, image_of_part
@@ -64,7 +64,7 @@ class _ImageSource:
 
     Args:
         kind: "lab" means one of the lab's own names, and "unchecked" that the image's registry
-            could not be asked.
+            was not asked, or gave no final answer.
         name: the name to pull, or the tag in the engine.
         note: a sentence for the plan, if there is something to tell.
         lab_build: the lab's image, if it is built from source and so has fewer components.
@@ -88,7 +88,7 @@ class ImageChecker:
     """Decides once for each image whether it is available or replaced. It needs no running engine.
 
     Args:
-        dry_run: give a registry only a few seconds, after which the image counts as unchecked.
+        dry_run: ask neither Docker nor a registry. Only the lab's own images are then checked.
     """
 
     def __init__(self, *, dry_run: bool = False) -> None:
@@ -117,13 +117,16 @@ class ImageChecker:
         return ImageCheck(stand_ins, tuple(substitutions), tuple(unchecked))
 
     def _choose_new_sources(self, images: Collection[str]) -> None:
+        new_images = [image for image in dict.fromkeys(images) if image not in self._sources]
+        if self._dry_run:
+            self._sources |= {image: _source_in_dry_run(image) for image in new_images}
+            return
+
         has_engine = ping(address().unencrypted_host) in ("answers", "silent")
 
         def choose(image: str) -> _ImageSource:
-            tag = with_default_tag(image)
-            return _choose_source(tag, has_engine=has_engine, dry_run=self._dry_run)
+            return _choose_source(with_default_tag(image), has_engine=has_engine)
 
-        new_images = [image for image in dict.fromkeys(images) if image not in self._sources]
         with ThreadPoolExecutor() as pool:
             self._sources.update(zip(new_images, pool.map(choose, new_images), strict=True))
 
@@ -160,9 +163,22 @@ def _pull_if_missing(progress: Progress, tag: str) -> None:
             pull.pull_as(source.name, tag)
 
 
-def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _ImageSource:
+def _source_in_dry_run(image: str) -> _ImageSource:
+    """Tell where an image comes from, as far as the lab's own files show it."""
+    tag = with_default_tag(image)
+    if lab_image := _find_lab_image(tag):
+        is_built = not lab_image.pulled_from or _is_built_again(lab_image)
+        return _ImageSource("lab", lab_image.tag, lab_build=lab_image if is_built else None)
+
+    reason = "this is a dry run."
+    if part := _stand_in_part(tag):
+        reason += f" Without its registry, a run uses the lab's own build of {part}."
+    return _unchecked(tag, reason)
+
+
+def _choose_source(image: str, *, has_engine: bool) -> _ImageSource:
     """Decide where an image comes from, and refuse one that is missing and has no stand-in."""
-    timeout_s = _lookup_timeout_s(dry_run=dry_run)
+    timeout_s = _lookup_timeout_s()
 
     if lab_image := _find_lab_image(image):
         is_built = _will_be_built(lab_image, timeout_s, has_engine=has_engine)
@@ -176,12 +192,6 @@ def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _ImageSour
     part = _stand_in_part(image)
     if outcome == "login" and not has_engine:
         return _unchecked(image, "it needs a login and Docker is not running.")
-    if outcome == "no answer" and dry_run:
-        if part:
-            fallback = f"Without the registry, a run uses the lab's own build of {part}."
-        else:
-            fallback = "Without the registry, a run needs the image in Docker (docker load)."
-        return _unchecked(image, f"its registry does not answer. {fallback}")
 
     # A wrong tag or a missing login gets no stand-in, because that is the user's to correct.
     if part and outcome in ("no answer", "other architecture"):
@@ -191,9 +201,7 @@ def _choose_source(image: str, *, has_engine: bool, dry_run: bool) -> _ImageSour
     raise _not_found_error(image, location)
 
 
-def _lookup_timeout_s(*, dry_run: bool) -> float:
-    if dry_run:
-        return REGISTRY_TIMEOUT_S
+def _lookup_timeout_s() -> float:
     if pull.pulled_parts():
         # Where a registry has served the lab before, a late answer is more likely than a firewall.
         return REGISTRY_LONG_TIMEOUT_S
@@ -263,17 +271,20 @@ def _stand_in_part(image: str) -> str | None:
 
 def _will_be_built(image: Image, timeout_s: float, *, has_engine: bool) -> bool:
     """Return whether the lab builds this image of its own, instead of pulling the makers'."""
-    if not image.pulled_from:
+    if not image.pulled_from or _is_built_again(image):
         return True
     if shippers.prefers_pulling(image):
         return False
-    if pull.has_default_images():
-        return True
 
     # The lab has no images yet, so only the registry can tell.
     name = pull.names_to_pull(image.pulled_from)[0]
     answer = registries.look_up(name, target.HOST_ARCH, timeout_s, through_engine=has_engine)
     return answer.outcome != "found"
+
+
+def _is_built_again(image: Image) -> bool:
+    """Return whether the lab has made its images before, and does not try to pull this one."""
+    return pull.has_default_images() and not shippers.prefers_pulling(image)
 
 
 def _require_components(image: str, source: _ImageSource, components: Collection[str]) -> None:

@@ -139,17 +139,22 @@ def test_no_image_is_advised_that_also_lacks_a_removed_component(closed):
         notes([f"{closed}/otel/opentelemetry-collector-contrib:0.130.0"], ["exporters.loki"])
 
 
-def test_a_dry_run_without_a_registry_says_that_the_image_is_unchecked(registry, closed):
+def test_a_dry_run_asks_neither_docker_nor_a_registry(monkeypatch, closed):
+    monkeypatch.setattr(deployment_images, "ping", lambda *_: pytest.fail("it asked Docker"))
+    monkeypatch.setattr(registries, "look_up", lambda *_, **__: pytest.fail("it asked a registry"))
+    own = "cascade-lab/otel-collector:0.165.0"
+    with pytest.raises(Refused, match=r"lacks processors\.tail_sampling"):
+        notes([own], ["processors.tail_sampling"], dry_run=True)
+
+    monkeypatch.setattr(pull, "has_default_images", lambda: False)
     mine, collector = notes(
-        [f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1"],
+        [f"{closed}/mine:2", f"{closed}/opentelemetry-collector-k8s:1", own],
         ["processors.tail_sampling"],
         dry_run=True,
     )
     assert f"The image {closed}/mine:2 is unchecked" in mine
     assert "is unchecked" in collector
     assert "own build of otel-collector" in collector
-    with pytest.raises(Refused, match="correct the image's name and tag"):
-        notes([f"{registry}/team/shipper:2"], dry_run=True)
 
 
 COLLECTOR = "otel/opentelemetry-collector-contrib:0.158.0"
