@@ -1,7 +1,7 @@
 """Finds the programs that this machine lacks, and the Linux packages that provide them.
 
-As root on Debian or Ubuntu, the lab installs those packages itself. Anywhere else it changes
-nothing, and shows the user the command to run.
+As root on Debian or Ubuntu, the lab installs those packages itself; on a terminal it asks first.
+Anywhere else it changes nothing, and shows the user the command to run.
 """
 
 import os
@@ -125,7 +125,8 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
     """Install the programs that are missing, and return the installed packages.
 
     Raises:
-        Refused: the lab cannot install here. Nothing was changed, and the error has the command.
+        Refused: the lab cannot install here, or the user says no. Nothing was changed, and the
+            error has the command.
     """
     missing = missing_tools(programs)
     if not missing:
@@ -141,6 +142,9 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
         raise Refused(tried, "root is required", advice)
 
     packages = packages_for(missing, system)
+    if not progress.allows(f"Install the packages {', '.join(packages)} with apt-get?"):
+        raise Refused(tried, "you have declined", command)
+
     no_prompts = {"DEBIAN_FRONTEND": "noninteractive"}
     title = f"Installing {', '.join(packages)} with apt-get"
     with progress.step(title, INSTALL_TIMEOUT_S) as step:

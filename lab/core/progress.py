@@ -31,3 +31,6 @@ class Progress(Protocol):
         If the block raises an exception, the step is shown as failed. A step that succeeds within
         another step leaves no line, so an outer step can sum up many small ones.
         """
+
+    def allows(self, question: str) -> bool:
+        """Ask the user for permission. Without a terminal, nobody is asked, and it is granted."""

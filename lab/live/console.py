@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 
 from rich.console import Console
+from rich.prompt import Confirm
 from rich.text import Text
 
 from lab.adapters.clock import SystemClock
@@ -19,7 +20,7 @@ from lab.core import screen
 from lab.core.clock import Clock
 from lab.core.errors import LabError
 from lab.live.command_log import log
-from lab.live.printable import escape_control_characters
+from lab.live.printable import escape_control_characters, with_plain_spaces
 from lab.live.steps import ConsoleStep, Spinners, StepResult, format_status_line
 
 STATUS_INTERVAL_S = 60.0
@@ -36,11 +37,12 @@ class LabConsole:
         text          wraps at `columns`, and prints
         details       writes to the log, and prints only with `--verbose`
         next_steps    prints commands that the user may want to run next
+        allows        asks for permission
         error         prints to standard error
         step          shows the progress of a block of code, and then its outcome
 
-    All but `error` print to standard output, unless `on_stderr` is set. Despite their names,
-    `details` and `next_steps` have nothing to do with `step` and its `set_detail`.
+    All but `error` and `allows` print to standard output, unless `on_stderr` is set. Despite
+    their names, `details` and `next_steps` have nothing to do with `step` and its `set_detail`.
     """
 
     columns = screen.COLUMNS
@@ -62,8 +64,9 @@ class LabConsole:
 
     def line(self, *texts: str) -> None:
         for text in map(escape_control_characters, texts):
-            log.info("%s", text)
-            self.rich.print(text, markup=False)
+            plain = with_plain_spaces(text)
+            log.info("%s", plain)
+            self.rich.print(plain, markup=False)
 
     def text(self, *texts: str, hang: int = 2) -> None:
         """Wrap and print each text. Continuation lines are indented by `hang` spaces."""
@@ -83,7 +86,9 @@ class LabConsole:
 
     def styled_line(self, pieces: Sequence[tuple[str, str]]) -> None:
         """Print one line. Each piece is a text and its Rich style, such as `("held", "bold")`."""
-        escaped = [(escape_control_characters(text), style) for text, style in pieces]
+        escaped = [
+            (with_plain_spaces(escape_control_characters(text)), style) for text, style in pieces
+        ]
         line = Text.assemble(*escaped)
         log.info("%s", line.plain)
         self.rich.print(line)
@@ -94,9 +99,23 @@ class LabConsole:
         log.error("error: %s", error)
 
         message = escape_control_characters(f"error: {error}")
-        styled = Text("\n".join(screen.wrap(message, hang=4, columns=self.columns)))
+        lines = screen.wrap(message, hang=4, columns=self.columns)
+        styled = Text(with_plain_spaces("\n".join(lines)))
         styled.stylize("bold red", 0, len("error:"))
         self._error_console.print(styled)
+
+    def allows(self, question: str) -> bool:
+        """Ask on the terminal, where the default is no. Without a terminal, the answer is yes."""
+        if not (sys.stdin and sys.stdin.isatty() and sys.stderr.isatty()):
+            return True
+
+        with self._spinners.hidden():
+            try:
+                answer = Confirm.ask(Text(question), console=self._error_console, default=False)
+            except EOFError:
+                answer = False
+        log.info("%s %s", question, "yes" if answer else "no")
+        return answer
 
     @contextmanager
     def step(self, title: str, allowed_s: float | None = None) -> Iterator[ConsoleStep]:

@@ -17,7 +17,7 @@ from rich.text import Text
 from lab.core import screen
 from lab.core.clock import Clock
 from lab.core.formatting import long_duration
-from lab.live.printable import escape_control_characters
+from lab.live.printable import escape_control_characters, with_plain_spaces
 
 QUICK_STEP_S = 2.0
 """A shorter step needs no duration, because nobody wonders what happened in so short a pause."""
@@ -58,7 +58,7 @@ class StepResult:
 
     def _colour(self, text: str, title: str) -> Text:
         """Colour the mark, and dim what follows the title. `screen` can only fit plain text."""
-        styled = Text(text)
+        styled = Text(with_plain_spaces(text))
         styled.stylize("green" if self.succeeded else "red", start=0, end=1)
         styled.stylize("dim", start=_MARK_COLUMNS + len(title))
         return styled
@@ -140,6 +140,18 @@ class Spinners:
                 if not self._display.tasks:
                     self._display.stop()
                     self._display = None
+
+    @contextmanager
+    def hidden(self) -> Iterator[None]:
+        """Remove the spinners while the block runs, so that they do not overwrite a question."""
+        with self._lock:
+            if self._display is not None:
+                self._display.stop()
+            try:
+                yield
+            finally:
+                if self._display is not None:
+                    self._display.start()
 
 
 def _create_display(console: Console) -> Progress:

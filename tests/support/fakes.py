@@ -92,6 +92,9 @@ class FakeProgress:
         self.titles.append(title)
         yield FakeStep()
 
+    def allows(self, question: str) -> bool:
+        return True
+
 
 class FakeLoad:
     profile = died = None

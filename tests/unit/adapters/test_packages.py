@@ -1,8 +1,12 @@
 """Each distribution's packages must provide the programs, according to the packages' own file lists."""
 
+import subprocess
+import sys
+
 import pytest
 
 from lab.adapters import packages
+from tests.unit.live.terminal import terminal
 
 DEBIAN_12 = "apt-get install --yes --no-install-recommends apparmor ca-certificates docker.io iproute2 maven"
 DEBIAN_13 = DEBIAN_12.replace("docker.io", "docker-cli docker.io")
@@ -30,3 +34,39 @@ def test_each_distribution_gets_its_own_command(release, command):
         packages.install_command(["docker", "dockerd", "ip", "mvn"], packages.distribution(release))
         == command
     )
+
+
+INSTALL = """
+import os
+from lab.adapters import packages, shell
+from lab.core.errors import Refused
+from lab.live.console import terminal
+
+os.geteuid = lambda: 0
+packages.host_distribution = lambda: packages.DEBIAN_12
+shell.which = lambda _: None
+shell.run = shell.run_unchecked = lambda argv, **_: print("ran", *argv[:2])
+console = terminal()
+try:
+    with console.step("Starting"):
+        packages.install_missing(["docker", "ip"], console)
+except Refused as error:
+    print(error)
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("keys", "installs"), [("y\n", True), ("n\n", False), ("\n", False)])
+def test_on_a_terminal_root_is_asked_before_packages_are_installed(keys, installs):
+    with terminal([sys.executable, "-c", INSTALL], env={"TERM": "xterm"}) as shown:
+        shown.until_text("Install the packages docker.io, iproute2 with apt-get?")
+        assert b"ran apt-get" not in shown.raw
+        shown.press(keys)
+        assert shown.end() == 0
+    assert (b"apt-get update" in shown.raw, b"declined" in shown.raw) == (installs, not installs)
+
+
+@pytest.mark.slow
+def test_without_a_terminal_they_are_installed_without_a_question():
+    output = subprocess.check_output([sys.executable, "-c", INSTALL], stdin=subprocess.DEVNULL)
+    assert b"ran apt-get install" in output
