@@ -78,13 +78,12 @@ class Ledger:
         for line in self._path.read_text(encoding="utf-8", errors="replace").splitlines():
             try:
                 fields = json.loads(line)
-                change = fields.pop("change")
-                if change == "open":
-                    entries_by_id[fields["id"]] = LedgerEntry(**fields)
-                else:
+                if fields["change"] == "open":
+                    entries_by_id[fields["id"]] = _entry_from(fields)
+                elif fields["change"] == "closed":
                     entries_by_id.pop(fields["id"], None)
-            except (ValueError, KeyError, TypeError, AttributeError):
-                # The line is incomplete, so `open` never returned and the fault was not injected.
+            except (ValueError, KeyError, TypeError):
+                # The line was cut short or damaged, so it does not say what to heal.
                 continue
         return list(entries_by_id.values())
 
@@ -108,6 +107,11 @@ class Ledger:
 
         # A new file survives a crash only once its folder is on disk too.
         _sync_folder(self._path.parent)
+
+
+def _entry_from(fields: dict[str, Any]) -> LedgerEntry:
+    """Ignore unknown fields, because another version of the lab may have written the line."""
+    return LedgerEntry(fields["id"], fields["fault"], fields["record"], fields["heal_by_s"])
 
 
 def _ends_mid_line(descriptor: int) -> bool:

@@ -63,3 +63,11 @@ def test_a_full_disk_is_an_error_and_opens_nothing(ledger: Ledger) -> None:
     assert ledger.open_entries() == [ENTRY]
     ledger.close(ENTRY.id)
     assert ledger.open_entries() == []
+
+
+def test_what_another_version_adds_hides_no_open_fault(ledger: Ledger) -> None:
+    ledger.open(ENTRY)
+    opened = json.loads(ledger._path.read_text()) | {"owner": "a newer lab"}
+    noted = {"change": "noted", "id": ENTRY.id}
+    ledger._path.write_text(f"{json.dumps(opened)}\n{json.dumps(noted)}\n")
+    assert ledger.open_entries() == [ENTRY]
