@@ -118,8 +118,20 @@ def _address_without_variables() -> Address:
     return Address(DEFAULT_HOST, unused=context, unused_host=host)
 
 
+def is_well_formed(host: str) -> bool:
+    """Return whether an address can be parsed, which fails for a port such as `23x5`."""
+    try:
+        _ = urlsplit(host).port
+    except ValueError:
+        return False
+    return True
+
+
 def ping(host: str, timeout_s: float = 10.0) -> PingResult:
     """Ping the engine at a `unix://` or `tcp://` address. Any other address gives "nobody"."""
+    if not is_well_formed(host):
+        return "nobody"
+
     url = urlsplit(host)
     target: str | tuple[str | None, int]
     if url.scheme == "unix":

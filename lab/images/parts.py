@@ -140,10 +140,10 @@ def recipe_folder(recipe: str) -> Path:
 
 
 def read_json(path: Path) -> dict[str, Any]:
-    """Read a JSON file of the cache. A missing or damaged file counts as empty."""
+    """Read a JSON file of the cache. A missing, damaged or unreadable file counts as empty."""
     try:
         return dict(json.loads(path.read_text()))
-    except (FileNotFoundError, json.JSONDecodeError):
+    except (OSError, ValueError):
         return {}
 
 

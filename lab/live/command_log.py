@@ -129,11 +129,12 @@ def close_log(exit_code: int) -> None:
 
 def last_failed_command_log() -> Path | None:
     """Return the newest log that ends with an exit code other than 0, if there is one."""
-    paths = log_folder().glob("*.log")
-    for path in sorted(paths, key=lambda path: path.stat().st_mtime, reverse=True):
-        # A full disk or a kill can cut a log within a character.
-        text = path.read_text(encoding="utf-8", errors="replace").rstrip()
-        exit_code = re.search(rf"{_EXIT_CODE_LABEL} (\d+)$", text)
-        if exit_code and exit_code[1] != "0":
-            return path
+    with suppress(OSError):  # The logs may be another user's.
+        paths = log_folder().glob("*.log")
+        for path in sorted(paths, key=lambda path: path.stat().st_mtime, reverse=True):
+            # A full disk or a kill can cut a log within a character.
+            text = path.read_text(encoding="utf-8", errors="replace").rstrip()
+            exit_code = re.search(rf"{_EXIT_CODE_LABEL} (\d+)$", text)
+            if exit_code and exit_code[1] != "0":
+                return path
     return None

@@ -5,6 +5,7 @@ lab's cache. Docker keeps both in its data root, unless it leaves the images to 
 containerd, which has a folder of its own.
 """
 
+import os
 import shutil
 import tomllib
 from collections.abc import Mapping
@@ -60,8 +61,8 @@ def read_engine_disks(engine_info: Mapping[str, Any]) -> tuple[EngineDisk, ...]:
 
 
 def nearest_existing_path(path: Path) -> Path:
-    """Return the path, or else the closest of its parents that exists."""
-    while not path.exists():
+    """Return the path, or else the closest of its parents that this user can see."""
+    while not os.path.exists(path):  # noqa: PTH110  # `Path.exists` raises below a closed folder.
         path = path.parent
     return path
 

@@ -321,7 +321,7 @@ def _kubectl_missing(engine_info: Mapping[str, Any]) -> bool:
         return False
 
     cached_copy = paths.cache() / "bin" / "kubectl"
-    return not shell.which("kubectl") and not cached_copy.exists()
+    return not shell.which("kubectl") and not os.access(cached_copy, os.F_OK)
 
 
 def _product_of(engine_info: Mapping[str, Any]) -> EngineProduct:

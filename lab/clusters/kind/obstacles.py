@@ -17,7 +17,7 @@ from typing import Any
 
 from lab.adapters import shell
 from lab.adapters.capabilities import missing_capabilities
-from lab.adapters.engine_address import Address, address, ping
+from lab.adapters.engine_address import Address, address, is_well_formed, ping
 from lab.adapters.engine_products import OTHER_ENGINE, find_product, system_daemon
 
 DOCKERD_PID_FILE = Path("/var/run/docker.pid")
@@ -151,6 +151,10 @@ def _why_address_is_invalid(chosen: Address) -> Obstacle | None:
     if not host.startswith(("unix://", "tcp://", "ssh://")):
         why = f"the lab can't reach {chosen.description}, only unix://, tcp:// and ssh://"
         return Obstacle(why, USE_LOCAL_ENGINE_ADVICE)
+
+    if not is_well_formed(host):
+        why = f"{chosen.description} has an invalid host or port"
+        return Obstacle(why, f"correct it, or {USE_LOCAL_ENGINE_ADVICE}")
     return None
 
 
