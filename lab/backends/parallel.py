@@ -5,6 +5,8 @@ must be picklable. The caller gives each job a key, and gets the results by thos
 """
 
 import multiprocessing
+import os
+import threading
 from collections.abc import Callable, Hashable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor, as_completed
 from typing import TypeVar
@@ -53,7 +55,8 @@ def results_as_completed(
     workers = min(len(jobs), usable_cores())
     finished = 0
 
-    with ProcessPoolExecutor(workers, multiprocessing.get_context("spawn")) as pool:
+    context = multiprocessing.get_context("spawn")
+    with ProcessPoolExecutor(workers, context, initializer=_exit_with_parent) as pool:
         keys_by_future = {pool.submit(job): key for key, job in jobs.items()}
         try:
             for future in as_completed(keys_by_future, timeout=allowed_s):
@@ -65,3 +68,15 @@ def results_as_completed(
         finally:
             # A pool that is not waited for ends with Python, and may write to a closed pipe.
             pool.shutdown(wait=True, cancel_futures=True)
+
+
+def _exit_with_parent() -> None:
+    """End this worker when the lab is killed. It would otherwise wait for jobs forever."""
+    parent = multiprocessing.parent_process()
+    assert parent is not None
+
+    def wait_and_exit() -> None:
+        parent.join()
+        os._exit(1)
+
+    threading.Thread(target=wait_and_exit, daemon=True).start()

@@ -171,7 +171,8 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
         _print_plan(spec, study, runner, console)
         return
 
-    results = _run_search(name, spec, study, runner, console)
+    with study.advising_to_continue():
+        results = _run_search(name, spec, study, runner, console)
     _print_results(spec, results, folder, console)
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)

@@ -177,7 +177,9 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
     study.claim_folder(console, dry_run=dry_run)
     if dry_run:
         _print_plan(study, runner, repeat, console)
-    else:
+        return
+
+    with study.advising_to_continue():
         _run_sweep(study, runner, repeat, console, scheduler, stop_early=stop_early)
 
 

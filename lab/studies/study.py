@@ -8,13 +8,14 @@ conditions must not be mixed, so the study refuses to continue after any change.
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import Any, Literal, Self
 
 from pydantic import ValidationError
 
-from lab.core.errors import Refused
+from lab.core.errors import Aborted, Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
@@ -101,6 +102,15 @@ class Study:
 
     def has_finished_runs(self) -> bool:
         return has_finished_run(self.folder)
+
+    @contextmanager
+    def advising_to_continue(self) -> Iterator[None]:
+        """Turn Ctrl-C or SIGTERM into an error that says how to go on."""
+        try:
+            yield
+        except KeyboardInterrupt as interrupt:
+            advice = "run the same command again; it keeps the finished runs"
+            raise Aborted(f"finish the {self.kind}", "it was interrupted", advice) from interrupt
 
     def claim_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
         """Check that the folder is empty or has this study, and record the study there."""

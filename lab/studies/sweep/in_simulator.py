@@ -79,7 +79,7 @@ class SimulatedSweep:
         finally:
             # An interrupted sweep also gets its tables.
             attempts = self._attempts_of_sweep()
-            write_results(self._study, attempts)
+            write_results(self._study, attempts, self._rounds)
 
         self._console.text(*self._error_by_run.values())
         print_results(self._study, attempts, self._console)
@@ -94,6 +94,7 @@ class SimulatedSweep:
         while last_round < self._rounds:
             if Conclusion.from_attempts(self._attempts_of_sweep()).is_decided:
                 self._console.text(describe_early_stop(last_round, self._rounds))
+                self._rounds = last_round
                 return
             last_round *= 2
             self._simulate_up_to(last_round)

@@ -68,7 +68,7 @@ class ContainerSweep:
             self._execute_rounds(pending, stop_when_decided=stop_when_decided)
 
         attempts = self._read_attempts()
-        write_results(self._study, attempts)
+        write_results(self._study, attempts, self._rounds)
         print_results(self._study, attempts, self._console)
         if self._failed:
             cause = f"{len(self._failed)} of {pluralize(len(self._attempted), 'run')} failed"
@@ -92,6 +92,7 @@ class ContainerSweep:
         for round_number, runs in groupby(pending, key=lambda run: run.round):
             if stop_when_decided and Conclusion.from_attempts(self._read_attempts()).is_decided:
                 self._console.text(describe_early_stop(round_number - 1, self._rounds))
+                self._rounds = round_number - 1
                 return
             for run in runs:
                 runs_left = len(pending) - len(self._attempted)
@@ -124,7 +125,7 @@ class ContainerSweep:
                 experiment = self._experiment_of(run)
                 verdict = self._runner.run(run, experiment, sizing_source)
             finally:
-                write_results(self._study, self._read_attempts())
+                write_results(self._study, self._read_attempts(), self._rounds)
             if not must_be_repeated(verdict):
                 return
 

@@ -39,8 +39,11 @@ def attempts_by_variant(
     return attempts
 
 
-def write_results(study: Study, attempts: AttemptsByVariant) -> None:
-    """Write or replace the table, the CSV file, the page and the JUnit file."""
+def write_results(study: Study, attempts: AttemptsByVariant, rounds: int) -> None:
+    """Write or replace the table, the CSV file, the page and the JUnit file.
+
+    A run that is missing in the first `rounds` rounds is an error in the JUnit file.
+    """
     plan = study.plan
     columns = plan.variant_columns
     simulated = plan.is_simulated
@@ -50,7 +53,7 @@ def write_results(study: Study, attempts: AttemptsByVariant) -> None:
     write_atomically(study.folder / CSV_FILE, render_csv(columns, attempts, simulated=simulated))
     page = render_page(plan.experiment, plan.changes, columns, attempts, simulated=simulated)
     write_atomically(study.folder / PAGE_FILE, page)
-    write_atomically(study.folder / JUNIT_FILE, _render_junit(study, attempts))
+    write_atomically(study.folder / JUNIT_FILE, _render_junit(study, attempts, rounds))
 
 
 def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole) -> None:
@@ -83,7 +86,7 @@ def describe_early_stop(finished_rounds: int, rounds: int) -> str:
     )
 
 
-def _render_junit(study: Study, attempts: AttemptsByVariant) -> bytes:
+def _render_junit(study: Study, attempts: AttemptsByVariant, rounds: int) -> bytes:
     cases = []
     for values, variant_attempts in attempts.items():
         latest_by_round = {attempt.round: attempt for attempt in variant_attempts}
@@ -92,6 +95,12 @@ def _render_junit(study: Study, attempts: AttemptsByVariant) -> bytes:
             was_repeated = attempt is not latest_by_round[attempt.round]
             outcome = _junit_outcome(attempt, was_repeated=was_repeated)
             cases.append(JunitCase(name, outcome, attempt.describe()))
+
+        for number in range(1, rounds + 1):
+            if number not in latest_by_round:
+                missing = Attempt(f"round {number}", verdict=None, round=number)
+                name = f"{missing.label(', '.join(values))}: the run is as expected"
+                cases.append(JunitCase(name, "error", "the sweep ended before this run"))
 
     suite = f"{study.experiments[study.first_variant].name}.sweep"
     summary = Conclusion.from_attempts(attempts).describe()

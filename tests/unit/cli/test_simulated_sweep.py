@@ -202,3 +202,18 @@ def test_a_simulated_sweep_stops_early_only_if_its_variants_differ(
         True,
         10,
     )
+
+
+def test_an_interrupted_sweep_reports_its_missing_runs_and_says_how_to_continue(lab, monkeypatch):
+    def first_result_only(_plan, experiments, _scheduler):
+        run, experiment = next(iter(experiments.items()))
+        yield run, SimulatedRun(settings=(), seed=experiment.seed, history_sha256="", verdict=HELD)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(in_simulator, "ensure_compiled", lambda _: None)
+    monkeypatch.setattr(in_simulator, "_simulate_in_parallel", first_result_only)
+    answer = lab(*SWEEP, *VARIED, "--out", "here")
+
+    junit = Path("here/junit.xml").read_text(encoding="utf-8")
+    assert (junit.count("<testcase"), junit.count("<error")) == (4, 3)
+    assert (answer.code, "try: run the same command again" in answer.text) == (4, True)

@@ -269,6 +269,7 @@ def test_an_interrupt_or_an_unhealed_fault_ends_the_sweep(
     else:
         backends.error = NotHealed("heal kill-agents", "it is active", "lab heal")
     assert (lab(*VERSIONS).code, len(backends.runs)) == (backends.error.exit_code, 1)
+    assert Path("here/junit.xml").read_text(encoding="utf-8").count("<error") == 4
 
 
 def test_a_sweep_on_an_existing_cluster_installs_once_and_sizes_nothing(
@@ -392,6 +393,7 @@ def test_a_sweep_of_a_fix_stops_once_it_has_a_winner_and_stays_stopped(
     answer = lab(*command)
     assert (answer.code, lab(*command).code, len(backends.runs)) == (0, 0, 8)
     assert "stops after 4 of 10 rounds" in answer.text
+    assert "<error" not in Path("here/junit.xml").read_text(encoding="utf-8")
     assert 'The winner is "rsyslog"' in Path("here/table.md").read_text(encoding="utf-8")
     assert {(run.folder[3:], run.experiment.expected.verdict) for run in backends.runs} == {
         ("unchanged", "deviated"),
