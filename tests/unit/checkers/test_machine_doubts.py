@@ -331,6 +331,13 @@ def test_a_fix_with_its_own_caps_may_slow_down_like_its_control(control_slowdown
     assert fix.verdict().verdict == answer
 
 
+def test_the_slowdown_of_the_control_does_not_count_twice_with_its_caps():
+    # The control's work time in the flood, which is the reference here, includes its slowdown.
+    caps = reference_settings(at_speed(platform(), 1).history())
+    fix = with_settings(lost_node(), is_compared=True, control_flood_slowdown=1.5, **caps)
+    assert at_speed(fix, 1 / 1.6).verdict().verdict == "unknown"
+
+
 def test_the_slowdown_of_the_control_does_not_make_a_steady_machine_look_faster():
     fix = with_settings(platform(), is_compared=True, control_flood_slowdown=1.5)
     assert doubts_of(at_speed(fix, 1)) == []

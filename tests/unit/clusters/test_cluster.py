@@ -185,6 +185,18 @@ def test_a_neighbour_without_a_run_is_left_over(monkeypatch, tmp_path, here, ali
     assert (list(found.clusters), list(found.leftovers)) == (running, left)
 
 
+def test_a_cluster_with_a_stopped_node_is_not_running(monkeypatch, tmp_path):
+    monkeypatch.setattr(paths, "FAULT_LEDGER_FILE", tmp_path / "ledger.jsonl")
+    docker = FakeDocker(MAIN, SMALL)
+    docker.states[f"{SMALL}-worker"] = "exited"
+    assert leftovers.read_status(clusters(docker), run_is_alive=True).clusters == [MAIN]
+
+    docker.states[f"{MAIN}-worker"] = "exited"
+    found = leftovers.read_status(clusters(docker), run_is_alive=True)
+    assert found.clusters == []
+    assert f"container {MAIN}-worker" in found.leftovers
+
+
 def test_background_processes_are_left_over_without_a_run(monkeypatch, tmp_path):
     monkeypatch.setattr(paths, "FAULT_LEDGER_FILE", tmp_path / "ledger.jsonl")
     load = str(paths.project() / "loadtests" / "steady.py")

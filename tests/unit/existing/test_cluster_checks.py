@@ -40,18 +40,21 @@ def pod(owner, **requests):
     return {"metadata": about, "spec": {"containers": [{"resources": {"requests": requests}}]}}
 
 
-def check_capacity(replicas, theirs, app_nodes="a", **requests):
+def deployment(replicas, **requests):
     template = pod("", **requests)
     template["spec"]["nodeSelector"] = {"lab.role": "app"}
-    wanted = {
+    return {
         "kind": "Deployment",
         "metadata": {"name": "app"},
         "spec": {"replicas": replicas, "template": template},
     }
+
+
+def check_capacity(replicas, theirs, app_nodes="a", **requests):
     return checks.check_capacity(
         [node("c", "core"), *map(node, app_nodes)],
         {"c": []} | {name: [theirs] for name in app_nodes},
-        [wanted],
+        [deployment(replicas, **requests)],
         "kubectl",
     )
 
@@ -141,6 +144,15 @@ def check_capacity(replicas, theirs, app_nodes="a", **requests):
 )
 def test_a_failed_check_names_its_command(check, fix):
     assert fix in check.fix if fix else check.fix is None
+
+
+@pytest.mark.parametrize(("replicas", "fits"), [((1, 2), True), ((3, 1), False), ((1, 3), False)])
+def test_every_variant_must_fit_on_the_nodes(replicas, fits):
+    kube = SimpleNamespace(get=lambda *_: {"items": []})
+    variants = [[deployment(count, cpu="1")] for count in replicas]
+    found = checks.node_checks(kube, [node("c", "core"), node("a")], variants, None, "kubectl")
+    (capacity,) = (check for check in found if check.subject == "capacity")
+    assert (capacity.fix is None) == fits
 
 
 def container(cpu, field="requests", **fields):
