@@ -5,6 +5,7 @@ other exception is a bug. Every call of `lab` imports this module, so it must st
 `lab.cli.on_demand` loads the command itself.
 """
 
+import errno
 import shutil
 import signal
 import sys
@@ -35,6 +36,8 @@ EXIT_CODES_HELP = (
     "4 aborted or interrupted, 5 not healed, 6 no fix found, "
     f"{INTERNAL_ERROR_EXIT_CODE} a bug in the lab"
 )
+
+_DISK_FULL_CODES = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 NUMBA_MISSING_ERROR = Refused(
     "load the simulator",
@@ -94,8 +97,8 @@ def _run_command(log_file: Path | None) -> int:
             return _report_error(Aborted("finish the command", "it was interrupted", advice))
         return int(exit_request.code or 0)
     except Exception as error:  # noqa: BLE001  # A bug must not look like a verdict.
-        if _is_numba_missing(error):
-            return _report_error(NUMBA_MISSING_ERROR)
+        if shortage := _describe_shortage(error):
+            return _report_error(shortage)
         return _report_bug(error, log_file)
     return 0
 
@@ -118,6 +121,21 @@ def _report_bug(error: Exception, log_file: Path | None) -> int:
     cause = f"a bug in the lab: {type(error).__name__}: {error}"
     terminal().error(LabError("finish the command", cause, advice))
     return INTERNAL_ERROR_EXIT_CODE
+
+
+def _describe_shortage(error: Exception) -> LabError | None:
+    """Return an error if the machine lacks Numba, disk space or memory, which is not a bug."""
+    if _is_numba_missing(error):
+        return NUMBA_MISSING_ERROR
+
+    code = error.errno if isinstance(error, OSError) else None
+    if code in _DISK_FULL_CODES:
+        cause = f"the disk is full, or a quota is used up: {error}"
+        return Aborted("finish the command", cause, "free disk space, or write to another disk")
+    if isinstance(error, MemoryError) or code == errno.ENOMEM:
+        advice = "free memory, or raise this process's memory limit"
+        return Aborted("finish the command", "there is not enough memory", advice)
+    return None
 
 
 def _is_numba_missing(error: Exception) -> bool:

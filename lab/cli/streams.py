@@ -63,7 +63,8 @@ def _tolerant_stream(original: TextIO, *, line_buffering: bool) -> TextIO:
     file = _TolerantFile(original.fileno(), "w", closefd=False)
     return io.TextIOWrapper(
         io.BufferedWriter(file),
-        encoding=original.encoding,
+        # The locale describes only a terminal. A file or a pipe must lose no character.
+        encoding=original.encoding if original.isatty() else "utf-8",
         errors=CODEC_ERROR_HANDLER_NAME,
         line_buffering=line_buffering,
     )

@@ -15,6 +15,9 @@ _BYTE_UNITS = ("B", "kB", "MB", "GB", "TB")
 _PLURAL_UNITS = ("nodes", "pods", "members", "links", "deploys", "backends")
 """These units lose their last letter after the number 1."""
 
+_ROUNDS_TO_1000 = 999.5
+"""From this value on, three significant figures would need an exponent."""
+
 _MINUTES_FROM_S = 120
 _HOURS_FROM_S = 5970
 """From 99.5 minutes on, a number of minutes no longer fits into two digits."""
@@ -48,23 +51,25 @@ def number(value: float | None, unit: str = "") -> str:
 
 
 def _format_milliseconds(value_ms: float) -> str:
-    if abs(value_ms) >= 1000:
-        return f"{value_ms / 1000:.3g}{NBSP}s"
+    if abs(value_ms) >= _ROUNDS_TO_1000:
+        return _format_unconverted(value_ms / 1000, "s")
     return f"{value_ms:.3g}{NBSP}ms"
 
 
 def _format_bytes(size: float) -> str:
     for unit in _BYTE_UNITS:
-        if abs(size) < 1000 or unit == _BYTE_UNITS[-1]:
+        if abs(size) < _ROUNDS_TO_1000 or unit == _BYTE_UNITS[-1]:
             break
         size /= 1000
-    return f"{size:.3g}{NBSP}{unit}"
+    return _format_unconverted(size, unit)
 
 
 def _format_share(share: float) -> str:
     percent = 100 * share
     if 0 < percent < 1:  # A small share must not look like none.
         return f"{percent:.2g}{NBSP}%"
+    if 99.5 <= percent < 100:  # Nor must a large one look like all.
+        return f"{min(percent, 99.9):.1f}{NBSP}%"
     return f"{percent:.0f}{NBSP}%"
 
 
@@ -72,8 +77,7 @@ def _format_unconverted(value: float, unit: str) -> str:
     if value == 1 and unit in _PLURAL_UNITS:
         return f"1{NBSP}{unit[:-1]}"
 
-    # From 1,000 on, three significant figures would need an exponent.
-    digits = f"{value:,.0f}" if abs(value) >= 1000 else f"{value:.3g}"
+    digits = f"{value:,.0f}" if abs(value) >= _ROUNDS_TO_1000 else f"{value:.3g}"
     return f"{digits}{NBSP}{unit}".rstrip(NBSP)
 
 
@@ -108,7 +112,9 @@ def long_duration(duration_s: float) -> str:
         return f"{duration_s:.0f} s"
     if duration_s < _HOURS_FROM_S:
         return f"{duration_s / 60:.2g} minutes"
-    return f"{duration_s / 3600:.2g} hours"
+    if duration_s < 60 * _HOURS_FROM_S:
+        return f"{duration_s / 3600:.2g} hours"
+    return f"{duration_s / 3600:,.0f} hours"
 
 
 def format_minutes_seconds(duration_s: float) -> str:

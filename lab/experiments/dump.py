@@ -109,8 +109,12 @@ def write_new_file(target: Path, text: str) -> None:
     """
     what = f"write the experiment {target}"
     try:
-        with target.open("x", encoding="utf-8") as file:
-            file.write(text)
+        target.touch(exist_ok=False)
+        try:
+            target.write_text(text, encoding="utf-8")
+        except BaseException:
+            target.unlink()  # An incomplete file would block the next try.
+            raise
     except FileExistsError as error:
         advice = "choose another name; the lab never overwrites an experiment"
         raise Refused(what, "the file exists", advice) from error

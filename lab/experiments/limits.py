@@ -142,6 +142,12 @@ class Limit(Strict):
     def _has_times(self) -> bool:
         return self.from_s is not None or self.to_s is not None
 
+    @field_validator("name")
+    @classmethod
+    def _join_lines(cls, name: str) -> str:
+        # Scripts read one line for each limit. A YAML block would end the name with a line break.
+        return " ".join(name.splitlines())
+
     @field_validator("series")
     @classmethod
     def _check_series(cls, name: str) -> str:

@@ -15,7 +15,7 @@ def table_lines(rows: Sequence[Sequence[str]]) -> list[str]:
     """Return the lines of a table whose first row is its head. The cells are plain text."""
     head, *body = rows
     rule = ["---"] * len(head)
-    return [table_row(*map(_escape_cell, row)) for row in (head, rule, *body)]
+    return [table_row(*map(escape_text, row)) for row in (head, rule, *body)]
 
 
 def table_section(heading: str, rows: Sequence[Sequence[str]], caption: str = "") -> list[str]:
@@ -27,8 +27,8 @@ def table_section(heading: str, rows: Sequence[Sequence[str]], caption: str = ""
     return [paragraph for paragraph in (heading, table, caption) if paragraph]
 
 
-def _escape_cell(text: str) -> str:
-    """Escape plain text, so that it can neither end its cell or row, nor start HTML."""
+def escape_text(text: str) -> str:
+    """Escape plain text, so that it can neither end its cell or paragraph, nor start HTML."""
     line = " ".join(text.splitlines())
     escaped = line.replace("\\", "\\\\").replace("|", "\\|")
     return re.sub(_START_OF_HTML_TAG, "&lt;", escaped)

@@ -18,7 +18,7 @@ RESERVED_CORES = 0.4
 """The control plane uses 0.2 cores during evictions. The lab and Locust get as much, because probes
 must not wait for the nodes."""
 FURTHER_CONTROL_PLANE_CORES = 0.1
-"""The control plane of a further cluster needs less, because that cluster has only two nodes."""
+"""The control plane of a further cluster needs less, because it has fewer nodes to manage."""
 
 CORE_NODE_FLOOD_MULTIPLE = 1.5
 """In a flood, the core node uses this multiple of its use at rest."""

@@ -26,7 +26,7 @@ LOG_LINES_TITLE = "Log lines"
 REQUESTS_TITLE = "Users' requests"
 
 _IGNORED_SETTINGS = ("started_utc", "command", "seed", "title", "hypothesis")
-"""These settings always differ and explain nothing. Nested ones with such a name, such as a
+"""These settings label a run or tell its repetitions apart. Nested ones with such a name, such as a
 shipper's command, are compared."""
 
 _DUPLICATE_SETTINGS_PREFIX = "settings.workload."

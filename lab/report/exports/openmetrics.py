@@ -6,6 +6,7 @@
 - `dashboard.json` shows these series in Grafana.
 """
 
+import io
 from collections.abc import Iterable, Iterator
 
 from prometheus_client import generate_latest as generate_classic
@@ -19,6 +20,8 @@ from lab.report.exports.metrics import metric_for_series
 from lab.report.exports.state_metrics import state_over_time
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.summary_metrics import summary_metrics
+
+_END_MARK = b"# EOF\n"
 
 
 class _StaticCollector(Collector):
@@ -41,8 +44,16 @@ def export_openmetrics(run: StoredRun) -> ExportedFiles:
 
 
 def openmetrics_text(families: Iterable[Metric]) -> bytes:
-    """Serialize the metrics as OpenMetrics 1.0."""
-    return generate_latest(_StaticCollector(families))  # type: ignore[arg-type,no-any-return,no-untyped-call,unused-ignore]
+    """Serialize the metrics as OpenMetrics 1.0.
+
+    Only one family is kept at a time, because a sample takes far more memory than its line.
+    """
+    text = io.BytesIO()
+    for family in families:
+        alone = generate_latest(_StaticCollector([family]))  # type: ignore[arg-type,no-untyped-call,unused-ignore]
+        text.write(alone.removesuffix(_END_MARK))
+    text.write(_END_MARK)
+    return text.getvalue()
 
 
 def prometheus_text(families: Iterable[Metric]) -> bytes:

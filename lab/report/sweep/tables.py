@@ -9,7 +9,7 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.spreadsheet import csv_text
 from lab.report.chain_figures import APPENDED_CSV_FIGURES
-from lab.report.markdown import table_section
+from lab.report.markdown import escape_text, table_section
 from lab.report.sweep import (
     cluster_table,
     link_table,
@@ -58,7 +58,7 @@ def render_markdown(
 
     conclusion = Conclusion.from_attempts(attempts).describe()
     if conclusion:
-        paragraphs.append(conclusion)
+        paragraphs.append(escape_text(conclusion))
     return "\n\n".join(paragraphs) + "\n"
 
 

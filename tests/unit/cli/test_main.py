@@ -1,5 +1,7 @@
 """Every command reports errors, survives closed or full output streams, and writes a log."""
 
+import errno
+import json
 import os
 import subprocess
 import sys
@@ -8,8 +10,11 @@ from pathlib import Path
 import pytest
 
 from lab.cli import main, report_commands
+from lab.core.formatting import NBSP
+from lab.experiments.load import load_experiment
 from lab.live import command_log
 from tests.support import histories
+from tests.support.fakes import largest_file
 
 LAB = [sys.executable, "-c", "from lab.cli.main import main; main()"]
 
@@ -111,3 +116,64 @@ def test_symbols_fall_back_to_ascii() -> None:
         )
         == "+ done -> 5 µs ... ?"
     )
+
+
+@pytest.mark.parametrize(
+    ("error", "cause"),
+    [
+        (OSError(errno.ENOSPC, "No space left on device"), "the disk is full"),
+        (OSError(errno.EFBIG, "File too large"), "the disk is full"),
+        (MemoryError(), "not enough memory"),
+    ],
+)
+def test_a_lack_of_disk_or_memory_is_no_bug(lab, monkeypatch, error, cause):
+    def fail(_):
+        raise error
+
+    monkeypatch.setattr(report_commands, "open_result", fail)
+    answer = lab("judge", "runs/any")
+    assert (answer.code, cause in answer.text, "bug" in answer.text) == (4, True, False)
+
+
+def test_a_full_disk_leaves_no_empty_experiment(lab):
+    lab("experiments", "list")  # The imports may write bytecode.
+    with largest_file(0):
+        assert lab("experiments", "new", "mine.yaml").code == 2
+    assert not Path("mine.yaml").exists()
+    assert lab("experiments", "new", "mine.yaml").code == 0
+
+
+@pytest.mark.slow
+def test_grep_finds_a_number_with_its_unit(lab, tmp_path):
+    folder = histories.store(histories.cascade().history(), tmp_path / "cascade")
+    for command in ("judge", "report", "why"):
+        for options in ((), ("--verbose",)):
+            text = lab(command, folder, *options).text
+            assert (" s" in text, NBSP in text) == (True, False)
+
+
+@pytest.mark.slow
+def test_an_experiment_keeps_its_characters_in_a_pipe_in_any_locale(tmp_path):
+    title = "Kafka fällt für 30 s aus"
+    experiment = {"name": "a", "title": title, "hypothesis": "ä", "expected": {"verdict": "held"}}
+    file = tmp_path / "accents.yaml"
+    file.write_text(json.dumps(experiment))
+    env = os.environ | {"LC_ALL": "C", "PYTHONUTF8": "0", "PYTHONCOERCECLOCALE": "0"}
+    env["CASCADE_LAB_CACHE"] = str(tmp_path)
+
+    for options in ((), ("--json",)):
+        argv = [*LAB, "experiments", "show", file, *options]
+        file.write_bytes(subprocess.check_output(argv, env=env))
+        assert load_experiment(str(file)).title == title
+
+
+def test_a_line_break_in_the_name_of_a_limit_is_a_space():
+    limits = 'limits=[{name: "fast\\nanswers\\n", series: request_latency_ms_p99, max: 1s}]'
+    assert load_experiment("baseline", [limits]).limits[0].name == "fast answers"
+
+
+def test_a_log_that_is_cut_within_a_character_is_skipped(lab):
+    lab("judge", "none")
+    (failed,) = logs()
+    failed.with_name("run-1.log").write_bytes("12:00:00 ✓".encode()[:-1])
+    assert command_log.last_failed_command_log() == failed

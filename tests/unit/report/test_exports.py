@@ -5,6 +5,7 @@ import io
 import json
 import re
 import sys
+import tracemalloc
 import xml.etree.ElementTree as ET
 from datetime import UTC, datetime
 
@@ -139,6 +140,19 @@ def test_each_sample_keeps_its_time_and_missing_ones_are_not_zero() -> None:
     assert len(broker) == sum(sample.value is not None for sample in asked) < len(asked)
     assert broker[0].endswith(str(stored("cascade").started.timestamp() + 1.0))
     assert lines[-1] == "# EOF"
+
+
+@pytest.mark.slow
+def test_the_export_for_prometheus_needs_little_more_memory_than_its_text() -> None:
+    run = stored("platform")
+    export_openmetrics(run)  # This fills the caches of the history.
+    tracemalloc.start()
+    try:
+        text = export_openmetrics(run)["series.txt"]
+        _, peak_bytes = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak_bytes < 3 * len(text)
 
 
 @pytest.mark.slow

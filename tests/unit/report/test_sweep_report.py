@@ -270,3 +270,10 @@ def test_the_achieved_multiple_and_the_throttling_are_in_the_table_unless_the_ru
 
 def test_the_name_of_a_variant_cannot_add_html_to_the_table() -> None:
     assert "| &lt;img src=x> <5 |" in render_markdown(["arm"], {("<img src=x> <5",): []})
+
+
+def test_no_name_of_an_arm_starts_html_in_the_table() -> None:
+    arms = {("<script>a</script>",): [BASELINE], ("<img src=b>",): [BASELINE]}
+    table = render_markdown(["<b>arm"], one_per_round(arms))
+    assert "&lt;script>" in table.splitlines()[-1]
+    assert re.findall("<[a-z/]", table) == []
