@@ -141,6 +141,8 @@ def _statistic_of(limit: Limit) -> str | None:
     series, statistic = split_statistic(limit.series)
     if series == FAILURE_RATIO_SERIES and not statistic:
         return "mean"  # The worst single request would always be 1 or 0.
+    if limit.definition.is_counter:
+        return None  # A stored run may name a statistic, but only the increase says anything.
     return statistic
 
 

@@ -172,6 +172,7 @@ class Limit(Strict):
                 if bound is not None:
                     self._check_reachable(bound)
             self._check_breakable()
+            self._check_statistic()
         return self
 
     def _check_bounds(self) -> None:
@@ -224,6 +225,15 @@ class Limit(Strict):
             raise ValueError(f"{refusal}: {self.series} is never below 0; did you mean max?")
         if self.max == 1 and self.definition.unit == SeriesUnit.SHARE:
             raise ValueError(f"{refusal}: {self.series} is from 0 to 1, so 1 % is 0.01")
+
+    def _check_statistic(self) -> None:
+        """Refuse a statistic of a counter. Only its maximum means something: its increase."""
+        series, statistic = split_statistic(self.series)
+        if self.definition.is_counter and statistic not in (None, "max"):
+            raise ValueError(
+                f"{self.name} cannot use {self.series}: {series} is a counter, "
+                f"which is judged by its increase; write series: {series}"
+            )
 
 
 def _describe_unknown_series(name: str) -> str:

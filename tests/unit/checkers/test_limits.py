@@ -2,6 +2,7 @@
 
 import csv
 import io
+import json
 from typing import Any
 
 import pytest
@@ -16,7 +17,17 @@ from lab.report.run.page import render_report
 from lab.report.sweep.repeats import summarize_repeats
 from lab.report.sweep.tables import render_csv
 from tests.support.attempts import one_per_round
-from tests.support.histories import FLOOD, RECOVERY, Story, baseline, between, constant
+from tests.support.disturbances import lose_node
+from tests.support.histories import (
+    APP_NODES,
+    FLOOD,
+    RECOVERY,
+    Story,
+    baseline,
+    between,
+    constant,
+    platform,
+)
 
 P95 = {"name": "users' p95", "series": "request_latency_ms_p95", "max": 8.0, "during": "recovery"}
 
@@ -197,3 +208,16 @@ def test_a_limit_may_be_written_with_a_unit(series: str, written: str, value: fl
 def test_a_stored_run_keeps_a_limit_that_is_refused_today() -> None:
     _, verdict = judged(baseline(), {"name": "five", "series": "requests_failed_ratio", "max": 5.0})
     assert verdict.limits[0].status == "kept"
+
+
+@pytest.mark.parametrize("statistic", ["p50", "mean"])
+def test_a_counter_is_judged_by_its_increase_whatever_its_statistic(statistic):
+    limit = {"name": "nodes", "series": f"nodes_lost_{statistic}", "max": 2}
+    with pytest.raises(Refused, match="nodes_lost is a counter"):
+        load_experiment("cascade", [f"limits={json.dumps([limit])}"])
+
+    story = platform().asking(limits=[limit])
+    for place, node in enumerate(APP_NODES):
+        lose_node(story, 100 + place, 150, node)
+    (stored,) = story.verdict().limits
+    assert (stored.status, stored.value) == ("broken", 5)
