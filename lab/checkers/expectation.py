@@ -38,14 +38,28 @@ def contradicts_expectation(
 ) -> bool:
     """Return whether anything is clearly not as expected."""
     expected_results = [result for result in run.links if result.link in expected.links]
-    fired = {result.link for result in expected_results if result.status == "fired"}
-    excused = {result.link for result in expected_results if _is_doubted_or_crashed(result)}
+    may_have_fired = {
+        result.link for result in expected_results if result.status in ("fired", "unknown")
+    }
 
-    has_missed_link = bool(set(expected.links) - fired - excused)
+    has_missed_link = bool(set(expected.links) - may_have_fired)
     has_wrong_order = bool(out_of_order_reasons(expected_results))
     if has_missed_link or has_wrong_order or failure_reasons(run, expected):
         return True
-    return not _is_neighbour_as_expected(neighbour, expected)
+    return not (_is_neighbour_as_expected(neighbour, expected) or _is_unknown(neighbour))
+
+
+def has_unknown_expected_result(
+    run: MeasuredRun, neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
+) -> bool:
+    """Return whether the run cannot tell if an expected link fired, or how the neighbour fared."""
+    if expected.neighbour != "unasked" and _is_unknown(neighbour):
+        return True
+    return any(result.link in expected.links and result.status == "unknown" for result in run.links)
+
+
+def _is_unknown(neighbour: NeighbourVerdict | None) -> bool:
+    return neighbour is not None and neighbour.condition == "unknown"
 
 
 def link_reasons(

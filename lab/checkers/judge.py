@@ -21,7 +21,12 @@ from lab.checkers.doubts.apply import check_doubts, mark_doubted_limits, mark_do
 from lab.checkers.doubts.completion import read_end_status
 from lab.checkers.doubts.run import Answer, MeasuredRun
 from lab.checkers.doubts.table import CRASHED_CHECK
-from lab.checkers.expectation import contradicts_expectation, failure_reasons, link_reasons
+from lab.checkers.expectation import (
+    contradicts_expectation,
+    failure_reasons,
+    has_unknown_expected_result,
+    link_reasons,
+)
 from lab.checkers.lab_cost import measure_lab_cost
 from lab.checkers.limits import LimitResult, check_limits
 from lab.checkers.links import metastable
@@ -78,16 +83,18 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     doubts = crash_doubts + doubts
     answer = _without_held(run.answer) if crash_doubts else run.answer
 
-    # A result that matches the expectation confirms it only if there is no doubt.
-    is_contradicted = contradicts_expectation(run, details.evidence.neighbour, expected)
+    # A result that matches the expectation confirms it only if nothing is in doubt or unknown.
+    neighbour = details.evidence.neighbour
+    is_contradicted = contradicts_expectation(run, neighbour, expected)
+    is_uncertain = bool(doubts) or has_unknown_expected_result(run, neighbour, expected)
     matches_expectation = answer == expected.verdict and not is_contradicted
     return Verdict(
         experiment=history.experiment.name,
         status=read_end_status(history).status,
         verdict=answer,
         expected=expected,
-        as_expected=matches_expectation and not doubts,
-        expectation_unknown=matches_expectation and bool(doubts),
+        as_expected=matches_expectation and not is_uncertain,
+        expectation_unknown=matches_expectation and is_uncertain,
         reasons=_list_reasons(run, doubts, details, expected),
         doubts=doubts,
         warnings=details.warnings,

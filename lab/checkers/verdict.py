@@ -121,7 +121,7 @@ class Verdict(VerdictPart):
     )
     expectation_unknown: bool = _optional_flag(
         "missing unless the verdict is the expected one, "
-        "and only doubts keep the run from being as expected",
+        "and only doubts or unknown results keep the run from being as expected",
         default=False,
     )
 

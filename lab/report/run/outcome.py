@@ -45,7 +45,7 @@ def headline(verdict: Verdict) -> str:
 
     outcome = f"The platform {plain_outcome(verdict)}"
     if verdict.expectation_unknown:
-        return f"{outcome}, but a doubt leaves open whether the run was as expected."
+        return f"{outcome}, but it is unknown whether the run was as expected."
 
     missing_lines = _missing_lines_sentence(verdict)
     if verdict.expected.limits_only and (verdict.as_expected or verdict.verdict == "deviated"):

@@ -7,7 +7,8 @@ import pytest
 from lab.backends.judging import exit_code_of
 from lab.checkers.judge import judge
 from lab.history.history import Event, History
-from tests.support.histories import END, OUTAGE, baseline
+from tests.support.disturbances import lose_node
+from tests.support.histories import END, OUTAGE, baseline, platform
 from tests.support.recordings import recorded, recorded_requests
 
 EXAMPLE_LOST_NODES_AT_S = 235
@@ -61,3 +62,11 @@ def test_an_abort_after_the_recovery_phase_explains_no_quiet_link():
     story = baseline().drop_kind("end").add(END + 5, "end", status="aborted")
 
     assert story.link(3).status == "quiet"
+
+
+@pytest.mark.parametrize("is_killed", [True, False])
+def test_an_expected_link_without_samples_is_unknown_and_not_missed(is_killed):
+    story = lose_node(platform(), 100, 130).drop("agent_read_ms")
+    story.asking(expected={"verdict": "deviated", "links": [3, 6]})
+    verdict = (story.drop_kind("end") if is_killed else story).verdict()
+    assert (verdict.link(6).status, exit_code_of(verdict)) == ("unknown", 3)
