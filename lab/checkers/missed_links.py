@@ -23,11 +23,17 @@ from lab.checkers.links.link_numbers import (
     NODE_LOSS_LINK,
     STARVATION_LINK,
 )
-from lab.checkers.links.nodes_not_ready import first_loss_times_s, join_names, nodes_still_lost
+from lab.checkers.links.nodes_not_ready import (
+    first_loss_times_s,
+    join_names,
+    nodes_still_lost,
+    ready_intervals,
+)
 from lab.checkers.result import LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_mean
 from lab.checkers.speed import DEFAULT_FLOOD_S, planned_flood_s
+from lab.experiments.kubernetes import TOLERATION_S
 from lab.experiments.links import METASTABLE_LINK
 from lab.experiments.time_lapse import FLOOD_S, shortest_pause_s
 from lab.history.experiment import StoredExperiment
@@ -53,7 +59,9 @@ ADVICE = {
     FLOOD_LINK: "raise outage_s or workload.backlog_s",
     STARVATION_LINK: "lower shape.cap_multiple, or lengthen the fault",
     NODE_LOSS_LINK: "lower shape.cap_multiple or shape.node_grace_period_s",
-    EVICTION_LINK: "check kubernetes.evict_pods, or lengthen the fault",
+    EVICTION_LINK: (
+        "lengthen the fault, or check kubernetes.evict_pods, toleration_s and node_eviction_rate"
+    ),
     GOSSIP_LINK: "raise workload.pods, so that more agents leave at once",
     **dict.fromkeys(range(CONSUL_LINK, METASTABLE_LINK), MORE_LOAD_ON_CONSUL),
     METASTABLE_LINK: "lower metastable_after_s, or raise workload.watches",
@@ -106,6 +114,32 @@ def _reason_with_advice(run: MeasuredRun, result: LinkResult) -> str:
     advice = ADVICE_WITH_STAND_IN if has_stand_in else ADVICE
     clauses = (result.reason, advice.get(result.link))
     return "; ".join(clause for clause in clauses if clause)
+
+
+def _explain_tolerated_loss(run: MeasuredRun, link: int) -> str | None:
+    """Explain that nodes were lost, but not for longer than their pods tolerate."""
+    if link != EVICTION_LINK:
+        return None
+
+    by_node = ready_intervals(run.history, run.times.end_s)
+    losses = [state for states in by_node.values() for state in states if state.is_lost]
+    lengths_s = [loss.end_s - loss.begin_s for loss in losses if run.times.is_judged(loss.begin_s)]
+    if not lengths_s:
+        return None
+
+    kubernetes = run.history.experiment.kubernetes
+    if not kubernetes.evict_pods:
+        return "kubernetes.evict_pods is false, so pods stay on a lost node"
+    if max(lengths_s) > kubernetes.toleration_s:
+        return None
+
+    advice = "lengthen the fault"
+    if kubernetes.toleration_s > TOLERATION_S:
+        advice = f"lower kubernetes.toleration_s, or {advice}"
+    return (
+        f"no node was lost for more than {max(lengths_s):.0f} s, "
+        f"and pods tolerate that for {kubernetes.toleration_s:g} s; {advice}"
+    )
 
 
 def _explain_short_flood(run: MeasuredRun, link: int) -> str | None:
@@ -202,6 +236,7 @@ def _explain_late_loss(run: MeasuredRun, link: int) -> str | None:
 
 
 _EXPLANATIONS: tuple[Callable[[MeasuredRun, int], str | None], ...] = (
+    _explain_tolerated_loss,
     _explain_short_flood,
     _explain_spare_cpu,
     _explain_absent_nodes,

@@ -10,6 +10,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field
 
 from lab.experiments.experiment import Experiment
+from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.limits import Limit
 from lab.experiments.links import unmeasured_links
 from lab.experiments.model import NAME_PATTERN, Expected, Shape, Workload
@@ -48,6 +49,13 @@ class StoredShape(LenientModel):
     cap_period_s: _Number = _default_from(Shape, "cap_period_s")
     pods_weight: _Number = _default_from(Shape, "pods_weight")
     node_grace_period_s: _Number = _default_from(Shape, "node_grace_period_s")
+
+
+class StoredKubernetes(LenientModel):
+    """Says whether and when pods are evicted from a lost node."""
+
+    evict_pods: bool = True
+    toleration_s: _Number = _default_from(Kubernetes, "toleration_s")
 
 
 class StoredRestOfPool(LenientModel):
@@ -115,6 +123,7 @@ class StoredExperiment(LenientModel):
 
     workload: StoredWorkload = StoredWorkload()
     shape: StoredShape = StoredShape()
+    kubernetes: StoredKubernetes = StoredKubernetes()
     rest_of_pool: StoredRestOfPool | None = Field(None, exclude_if=lambda rest: rest is None)
     vault: StoredVault = StoredVault()
     neighbour: StoredNeighbour | None = None

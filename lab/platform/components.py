@@ -85,6 +85,22 @@ def validate(overlay: Overlay) -> None:
 
     for item in objects:
         _require_images(item)
+        if _is_object(item, "Deployment", "app") and not overlay.evict_pods:
+            _require_unlimited_tolerations(item)
+
+
+def _require_unlimited_tolerations(app: Object) -> None:
+    """Refuse a component that brings back the evictions which the experiment has turned off."""
+    tolerations = app["spec"]["template"]["spec"].get("tolerations") or ()
+    for taint in overlays.LOST_NODE_TAINTS:
+        # A toleration without a key matches every taint. Kubernetes adds 300 s if none matches.
+        matching = [entry for entry in tolerations if entry.get("key", taint) == taint]
+        if not matching or "tolerationSeconds" in matching[0]:
+            raise Refused(
+                "use the components",
+                f"kubernetes.evict_pods is false, but they limit the toleration of {taint}",
+                "let the component tolerate that taint without tolerationSeconds",
+            )
 
 
 def _require_images(item: Object) -> None:

@@ -43,6 +43,10 @@ GOSSIP_TIMER_DEFAULTS_MS = {"GOSSIP_INTERVAL": 200, "PROBE_INTERVAL": 1000, "PRO
 """These are the defaults of the variables in manifests/factors/slow-gossip.
 Source: DefaultLANConfig in hashicorp/memberlist."""
 
+LOST_NODE_TAINTS = ("node.kubernetes.io/not-ready", "node.kubernetes.io/unreachable")
+
+_TOLERATION_ANNOTATION = "toleration-s"
+_APP = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
 _NAMESPACE_PATH = f"{NAMESPACES}/{NAMESPACE}"
 _DEFAULT_SHIPPERS = (SHIPPERS[DEFAULT_SHIPPER],)
 
@@ -129,6 +133,11 @@ class Overlay:
     def has_log_collectors(self) -> bool:
         """Return whether each app node has a pod that collects logs."""
         return any(shipper.per_node for shipper in self.shipper_pods)
+
+    @property
+    def has_longer_toleration(self) -> bool:
+        """Return whether the pods are evicted from a lost node, but later than by default."""
+        return self.evict_pods and self.toleration_s != TOLERATION_S
 
     @property
     def annotation(self) -> str:
@@ -261,7 +270,7 @@ def kustomization(overlay: Overlay, manifests: Path, folder: Path, pods: int = 0
         components.append("shippers")
     components += [os.path.relpath(path, folder.resolve()) for path in overlay.components]
 
-    return {
+    document = {
         "apiVersion": "kustomize.config.k8s.io/v1beta1",
         "kind": "Kustomization",
         "resources": [str(base)],
@@ -270,6 +279,9 @@ def kustomization(overlay: Overlay, manifests: Path, folder: Path, pods: int = 0
         "replicas": [{"name": "app", "count": pods}],
         "patches": [_fingerprint_patch(overlay, manifests), *_setting_patches(overlay)],
     }
+    if overlay.has_longer_toleration:
+        document["replacements"] = [_toleration_replacement()]
+    return document
 
 
 def _lab_components(overlay: Overlay) -> Iterator[str]:
@@ -311,8 +323,8 @@ def _fingerprint_patch(overlay: Overlay, manifests: Path) -> Patch:
 
 def _setting_patches(overlay: Overlay) -> Iterator[Patch]:
     """Yield the patches that pass the overlay's numbers to the pods."""
-    if overlay.evict_pods and overlay.toleration_s != TOLERATION_S:
-        yield _toleration_patch(overlay.toleration_s)
+    if overlay.has_longer_toleration:
+        yield _toleration_annotation_patch(overlay.toleration_s)
 
     if overlay.max_skew:
         yield _spread_patch(overlay.max_skew)
@@ -340,17 +352,25 @@ def _setting_patches(overlay: Overlay) -> Iterator[Patch]:
         yield env_patch("StatefulSet", "consul", "consul", timers)
 
 
-def _toleration_patch(toleration_s: int) -> Patch:
-    """Return the patch that sets how long the workload's pods tolerate a lost node."""
-    # A merge patch would replace the whole list, and drop the tolerations that components add.
-    # The first two are those for the taints not-ready and unreachable.
-    operations = []
-    for index in (0, 1):
-        path = f"/spec/template/spec/tolerations/{index}/tolerationSeconds"
-        operations.append({"op": "replace", "path": path, "value": toleration_s})
+def _toleration_annotation_patch(toleration_s: int) -> Patch:
+    """Return the patch that stores the value for `_toleration_replacement`, which needs a field."""
+    annotations = {_TOLERATION_ANNOTATION: str(toleration_s)}
+    metadata = {"name": "app", "namespace": NAMESPACE, "annotations": annotations}
+    patch = {"apiVersion": "apps/v1", "kind": "Deployment", "metadata": metadata}
+    return {"patch": json.dumps(patch)}
 
-    target = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
-    return {"patch": json.dumps(operations), "target": target}
+
+def _toleration_replacement() -> dict[str, Any]:
+    """Return the replacement that sets how long the workload's pods tolerate a lost node."""
+    # Components may add or reorder tolerations, and a patch cannot select one by its key.
+    field_paths = [
+        f"spec.template.spec.tolerations.[key={taint}].tolerationSeconds"
+        for taint in LOST_NODE_TAINTS
+    ]
+    return {
+        "source": {**_APP, "fieldPath": f"metadata.annotations.{_TOLERATION_ANNOTATION}"},
+        "targets": [{"select": _APP, "fieldPaths": field_paths}],
+    }
 
 
 def _spread_patch(max_skew: int) -> Patch:
@@ -364,8 +384,7 @@ def _spread_patch(max_skew: int) -> Patch:
         "labelSelector": {"matchLabels": {NAME_LABEL: "app"}},
     }
     path = "/spec/template/spec/topologySpreadConstraints/-"
-    target = {"kind": "Deployment", "name": "app", "namespace": NAMESPACE}
     return {
         "patch": json.dumps([{"op": "add", "path": path, "value": constraint}]),
-        "target": target,
+        "target": _APP,
     }

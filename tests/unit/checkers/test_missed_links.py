@@ -7,7 +7,7 @@ from lab.checkers.missed_links import explain_missed_links
 from lab.checkers.run_times import RunTimes
 from lab.experiments.load import load_experiment
 from tests.support.disturbances import lose_node, with_settings
-from tests.support.histories import FLOOD, cascade, contained, with_link
+from tests.support.histories import FLOOD, cascade, contained, platform, with_link
 
 
 def reasons(story, expected, flood_s, quiet=(), answer="deviated", **experiment):
@@ -86,3 +86,17 @@ def test_an_unknown_verdict_gets_no_advice_on_its_links():
     assert reasons(contained(), [7], 20, (7,), "unknown") == [
         "link 7 was expected to fire and did not: all was well"
     ]
+
+
+@pytest.mark.parametrize(
+    ("kubernetes", "advice"),
+    [
+        ({"toleration_s": 300}, "pods tolerate that for 300 s; lower kubernetes.toleration_s"),
+        ({"evict_pods": False}, "kubernetes.evict_pods is false"),
+        ({}, "lengthen the fault, or check kubernetes.evict_pods, toleration_s and"),
+    ],
+)
+def test_a_missed_eviction_names_the_setting_that_kept_the_pods(kubernetes, advice):
+    story = lose_node(platform(), 100, 160)
+    story.asking(expected={"verdict": "deviated", "links": [3, 4]}, kubernetes=kubernetes)
+    assert advice in story.verdict().reasons[-1]

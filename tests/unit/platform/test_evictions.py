@@ -13,7 +13,8 @@ from lab.experiments.kubernetes import Kubernetes
 from lab.experiments.load import load_experiment
 from lab.experiments.traits import calibration_key
 from lab.platform import components, evictions, fidelity
-from lab.platform.overlays import Overlay
+from lab.platform.kustomize import pod_patch, write_files
+from lab.platform.overlays import LOST_NODE_TAINTS, Overlay
 from tests.support.fake_engine import FakeAgent, FakeDocker, clusters
 from tests.support.fakes import FakeClock, FakeProgress, eventually
 
@@ -247,3 +248,33 @@ def test_each_setting_shares_the_calibration_of_its_control_and_is_stated(settin
 def test_what_cannot_work_is_refused_with_its_reason(name, settings, said):
     with pytest.raises(Refused, match=said):
         refuse_unsupported(load_experiment(name, settings), "kind", existing_cluster=True)
+
+
+def overlay_with_own_toleration_first(folder, setting):
+    own = [
+        {"key": taint, "operator": "Exists", "tolerationSeconds": 10} for taint in LOST_NODE_TAINTS
+    ]
+    spec = {"tolerations": [{"key": "spot", "operator": "Exists"}, *own]}
+    component = {
+        "apiVersion": "kustomize.config.k8s.io/v1alpha1",
+        "kind": "Component",
+        "patches": [pod_patch("Deployment", "app", spec)],
+    }
+    write_files(folder, {"kustomization.yaml": component})
+    return Overlay.from_experiment(load_experiment("cascade", [setting, f"components=[{folder}]"]))
+
+
+@pytest.mark.needs("kubectl")
+def test_the_toleration_is_set_wherever_a_component_lists_it(tmp_path):
+    overlay = overlay_with_own_toleration_first(tmp_path, "kubernetes.toleration_s=300")
+    deployments = [item for item in components.render(overlay) if item["kind"] == "Deployment"]
+    app = next(item for item in deployments if item["metadata"]["name"] == "app")
+
+    tolerations = app["spec"]["template"]["spec"]["tolerations"]
+    assert [toleration.get("tolerationSeconds") for toleration in tolerations] == [None, 300, 300]
+
+
+@pytest.mark.needs("kubectl")
+def test_a_component_cannot_bring_back_evictions_that_are_turned_off(tmp_path):
+    with pytest.raises(Refused, match="evict_pods is false, but they limit"):
+        components.validate(overlay_with_own_toleration_first(tmp_path, NO_EVICTION))
