@@ -238,6 +238,8 @@ class RunTracker:
             series: deque[Sample](maxlen=CONSUL_READS_KEPT_MAX) for series in CONSUL_READ_SERIES
         }
         self._sized_at_s = 0.0
+        self._node_stops = 0  # This many faults have stopped nodes, and are not healed yet.
+        self._nodes_started_s = -math.inf
         self._times_opened: Counter[str] = Counter()
         self._lock = threading.Lock()
 
@@ -262,6 +264,7 @@ class RunTracker:
                 case "sizing":
                     self._sized_at_s = event.at_s
                 case "fault":
+                    self._count_node_stops(event)
                     return self._observe_fault(event["fault"], event["target"], event["change"])
                 case "action" | "recovery":
                     return describe_event(event)
@@ -347,9 +350,20 @@ class RunTracker:
         if failed["series"] != "agent_read_ms":
             return True
 
-        # Without an agent or a running pod, a read fails however fast Consul is.
+        # Without an agent, a running pod or its node, a read fails however fast Consul is.
         has_no_pods = self.state.values.get(("pods_running", "lab")) == 0
-        return not (has_no_pods or found_no_agent(failed))
+        sent_s = failed.get("started_s") or failed.at_s
+        may_be_on_stopped_node = self._node_stops > 0 or sent_s <= self._nodes_started_s
+        return not (has_no_pods or may_be_on_stopped_node or found_no_agent(failed))
+
+    def _count_node_stops(self, fault: Event) -> None:
+        if Effect.NODES_STOPPED not in _effects({"fault": fault["fault"]}):
+            return
+        if fault["change"] == "injected":
+            self._node_stops += 1
+        elif fault["change"] == "healed":
+            self._node_stops = max(0, self._node_stops - 1)
+            self._nodes_started_s = fault.at_s
 
     def _observe_fault(self, name: str, target: str, change: str) -> str:
         if change == "healed" and _takes_kafka_away(name, target):

@@ -105,3 +105,17 @@ def test_the_steady_p99_leaves_out_the_time_before_the_last_sizing() -> None:
         event(90, "phase", phase="steady", state="end"),
     ]
     assert snapshot_of(story, 90).p99_steady_ms == 2
+
+
+@pytest.mark.parametrize(("sent_s", "p99_ms"), [(55, 4), (69, 4), (71, 10_000)])
+def test_a_read_that_may_have_gone_to_a_stopped_node_is_no_slow_consul(sent_s, p99_ms) -> None:
+    read = {"series": "agent_read_ms", "target": "agents", "value": None, "started_s": sent_s}
+    story = [
+        RUN,
+        fault(50, "injected", "stop-node"),
+        fault(70, "healed", "stop-node"),
+        sample(sent_s + 9, "agent_read_ms", "agents", 4),
+        event(sent_s + 10, "sample", **read, reason_code="timed_out"),
+    ]
+    until_read = sorted((one for one in story if one.at_s <= sent_s + 10), key=lambda one: one.at_s)
+    assert snapshot_of(until_read, sent_s + 10).p99_ms == p99_ms
