@@ -5,10 +5,12 @@ of both runs side by side.
 """
 
 from collections.abc import Callable, Mapping
+from functools import cache
 
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
 from lab.core.formatting import NBSP, number
+from lab.experiments.experiment import Experiment
 from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 from lab.report.diff.failovers import compare_failovers
@@ -16,7 +18,7 @@ from lab.report.diff.machines import FACT_TITLES, compare_machines
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun
 from lab.report.key_figures import KeyFigures
-from lab.report.run.tables import format_peak, settings_by_group
+from lab.report.run.tables import flatten_settings, format_peak, settings_by_group
 
 SETTINGS_TITLE = "Settings that differ"
 LIMITS_TITLE = "Limits"
@@ -25,17 +27,19 @@ FIGURES_TITLE = "Figures of the cascade"
 LOG_LINES_TITLE = "Log lines"
 REQUESTS_TITLE = "Users' requests"
 
-_IGNORED_SETTINGS = ("started_utc", "command", "seed", "title", "hypothesis")
-"""These settings label a run or tell its repetitions apart. Nested ones with such a name, such as a
-shipper's command, are compared."""
+_MISSING = "-"
 
-_DUPLICATE_SETTINGS_PREFIX = "settings.workload."
-"""Settings with this prefix repeat the experiment's."""
+_IGNORED_SETTINGS = ("started_utc", "command", "title", "hypothesis")
+"""These settings only describe a run, and change nothing in it. Nested ones with such a name, such
+as a shipper's command, are compared."""
+
+_DUPLICATE_SETTINGS = ("settings.workload.", "run.seed")
+"""Settings that begin like this repeat the experiment's."""
 
 
 def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
     """Return all tables that have rows."""
-    settings = [row for row in _pair_cells(_setting_cells, first, second) if row.differs]
+    settings = [row for row in _pair_cells(_setting_cells, first, second) if _is_changed(row)]
     requests = _pair_cells(_request_cells, first, second)
     measured_requests = [row for row in requests if (row.first, row.second) != ("-", "-")]
 
@@ -57,7 +61,7 @@ def _pair_cells(
     cells_of: Callable[[AlignedRun], Mapping[str, str]],
     first: AlignedRun,
     second: AlignedRun,
-    missing: str = "-",
+    missing: str = _MISSING,
 ) -> list[DiffRow]:
     """Return a row for each title that either run has."""
     first_cells = cells_of(first)
@@ -68,12 +72,25 @@ def _pair_cells(
     ]
 
 
+def _is_changed(setting: DiffRow) -> bool:
+    """Return whether a setting differs. A field that an older run lacks counts as its default."""
+    cells = {setting.first, setting.second}
+    return setting.differs and cells != {_MISSING, _default_cells().get(setting.what)}
+
+
+@cache
+def _default_cells() -> dict[str, str]:
+    """Return the default of each field of an experiment, as a stored run would show it."""
+    defaults = Experiment.model_construct().model_dump(mode="json", warnings=False)
+    return dict(flatten_settings(defaults, prefix="experiment."))
+
+
 def _setting_cells(run: AlignedRun) -> dict[str, str]:
     cells = {}
     for group, settings in settings_by_group(run.history):
         for name, value in settings:
             path = f"{group}.{name}"
-            if name not in _IGNORED_SETTINGS and not path.startswith(_DUPLICATE_SETTINGS_PREFIX):
+            if name not in _IGNORED_SETTINGS and not path.startswith(_DUPLICATE_SETTINGS):
                 cells[path] = value
 
     for fact in FACT_TITLES:  # The machines have their own table.

@@ -91,18 +91,19 @@ def settings_by_group(history: History) -> list[tuple[str, Settings]]:
             single_values[name] = facts[name]
     if single_values:
         groups["run"] = single_values
-    return [(name, _flatten(group)) for name, group in groups.items()]
+    return [(name, flatten_settings(group)) for name, group in groups.items()]
 
 
-def _flatten(group: Mapping[str, Any], prefix: str = "") -> Settings:
+def flatten_settings(group: Mapping[str, Any], prefix: str = "") -> Settings:
+    """Return the dotted path and the text of each value in nested settings."""
     rows: Settings = []
     for name, value in group.items():
         is_list = isinstance(value, Sequence) and not isinstance(value, str)
         if isinstance(value, Mapping):
-            rows += _flatten(value, f"{prefix}{name}.")
+            rows += flatten_settings(value, f"{prefix}{name}.")
         elif is_list and any(isinstance(item, Mapping) for item in value):
             by_index = {str(index): item for index, item in enumerate(value)}
-            rows += _flatten(by_index, f"{prefix}{name}.")
+            rows += flatten_settings(by_index, f"{prefix}{name}.")
         elif is_list:
             rows.append((prefix + name, ", ".join(map(str, value)) or "none"))
         else:

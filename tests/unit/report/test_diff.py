@@ -311,3 +311,17 @@ def test_the_screen_shows_other_caps_and_versions():
     assert "CPU caps: app, core, Consul 0.22, 0.4, none 0.07, 0.4, none" in text
     assert "versions.kubernetes v1.34.3 v1.35.0" in text
     assert "versions.consul" not in text
+
+
+@pytest.mark.parametrize(
+    ("fields", "rows"),
+    [
+        ({"kubernetes": {"toleration_s": 10}}, []),
+        ({"kubernetes": {"toleration_s": 300}}, ["experiment.kubernetes.toleration_s"]),
+        ({"seed": 7}, ["experiment.seed"]),
+    ],
+)
+def test_a_new_field_at_its_default_is_no_difference_but_a_seed_is(fields, rows):
+    tables = build_diff_tables(of("A", "cascade"), side("B", cascade().asking(**fields)))
+    settings = [table for table in tables if table.title == "Settings that differ"]
+    assert [row.what for table in settings for row in table.rows] == rows
