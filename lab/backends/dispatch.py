@@ -122,6 +122,7 @@ def refuse_unsupported(
             "on a larger cluster: --context NAME; in the simulator: --set agents=N",
         )
 
+    requirements.check_for_any_world(experiment)
     if world == "sim":
         requirements.check_for_simulator(experiment)
     else:

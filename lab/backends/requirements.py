@@ -16,6 +16,22 @@ from lab.experiments.traits import FieldSetting, iter_settings
 from lab.sim.chain.plan import RunPlan
 
 _USE_CONTAINERS = "run the same command without --world sim"
+_PODS_WEIGHT_FIELD = "shape.pods_weight"
+
+
+def check_for_any_world(experiment: Experiment) -> None:
+    """Refuse an experiment that needs both the simulator and containers."""
+    if experiment.agents is None:
+        return
+
+    try:
+        check_for_simulator(experiment)
+    except Refused as error:
+        raise Refused(
+            f"run {experiment.name}",
+            f"`agents` only works in the simulator, which cannot {error.tried}: {error.cause}",
+            "remove `agents` to run on containers, or remove what the simulator lacks",
+        ) from error
 
 
 def check_for_simulator(experiment: Experiment) -> None:
@@ -109,6 +125,8 @@ def check_for_existing_cluster(experiment: Experiment) -> None:
     for setting in iter_settings(experiment):
         if not setting.is_default:
             why_kind[setting.path] = setting.traits.needs_kind
+    if _PODS_WEIGHT_FIELD in experiment.user_set:  # A file's own value is for its runs on kind.
+        why_kind[_PODS_WEIGHT_FIELD] = "the lab sets CPU weights only on its own nodes"
     for limit in experiment.limits_that_need(Need.OWN_CLUSTER):
         why_kind[f"the limit {limit.name}"] = f"{limit.series} needs {Need.OWN_CLUSTER}"
 

@@ -11,6 +11,7 @@ from typing import Annotated
 
 import typer
 
+from lab.backends.requirements import check_for_any_world
 from lab.cli import completion, field_list
 from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.options import ExperimentArgument, SetOption
@@ -177,6 +178,7 @@ def validate_command(files: ExperimentsArgument) -> None:
     for file in files:
         try:
             experiment = load_experiment(file)
+            check_for_any_world(experiment)
         except Refused as error:
             are_all_valid = False
             console.error(error)

@@ -8,11 +8,12 @@ the run without it: the whole platform must hold.
 import difflib
 import json
 import shlex
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from lab.core.errors import Refused
 from lab.core.paths import resolve_in_project
+from lab.core.series_types import Need
 from lab.experiments.experiment import Experiment
 from lab.experiments.links import (
     FIRST_PLATFORM_LINK,
@@ -20,6 +21,30 @@ from lab.experiments.links import (
     LINKS_OF_A_LOST_NODE,
     METASTABLE_LINK,
 )
+from lab.logs.table import DEFAULT_SHIPPER
+
+FIXED_PODS_WEIGHT = 3
+"""With three times the weight of a system service, the pods leave that service a quarter of a full
+node."""
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """Says what an experiment must have for a fix to change anything. `text` follows "it needs"."""
+
+    text: str
+    is_met: Callable[[Experiment], bool]
+
+
+_HEAVIER_PODS = Condition(
+    f"a shape.pods_weight above {FIXED_PODS_WEIGHT}",
+    lambda experiment: experiment.shape.pods_weight > FIXED_PODS_WEIGHT,
+)
+_DEFAULT_SIDECAR = Condition(
+    f"the lab's own sidecar (workload.shipper {DEFAULT_SHIPPER})",
+    lambda experiment: experiment.workload.shipper == DEFAULT_SHIPPER,
+)
+_EVICTIONS = Condition("kubernetes.evict_pods", lambda experiment: experiment.kubernetes.evict_pods)
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,26 +56,31 @@ class PlatformFix:
         drawback: what the fix is known to cost, or "" for a user's component.
         settings: `FIELD=VALUE` for each field that the fix changes.
         component: the folder of the fix's kustomize component, if it has one.
+        needs: what a run must have for the fix to take effect.
+        condition: a further requirement that only this fix has.
     """
 
     description: str
     drawback: str = ""
     settings: tuple[str, ...] = ()
     component: str = ""
+    needs: tuple[Need, ...] = ()
+    condition: Condition | None = None
 
 
 FIXES = {
     "kubelet-weight": PlatformFix(
         "more CPU weight for kubelet and runtime",
         drawback="a busy kubelet or runtime takes more CPU from the pods",
-        # With three times the weight of a system service, the pods leave that service a quarter of
-        # a full node.
-        settings=("shape.pods_weight=3",),
+        settings=(f"shape.pods_weight={FIXED_PODS_WEIGHT}",),
+        needs=(Need.CAPS,),  # The weights are set together with the caps.
+        condition=_HEAVIER_PODS,
     ),
     "sidecar-limit": PlatformFix(
         "a CPU limit on the shippers",
         drawback="logs arrive late",
         component="manifests/mitigations/sidecar-limit",
+        needs=(Need.LOGGING,),
     ),
     "broker-quota": PlatformFix(
         "a produce quota on Kafka",
@@ -66,16 +96,20 @@ FIXES = {
         "a rate limit on the shippers",
         drawback="logs arrive late",
         component="manifests/mitigations/paced-logger",
+        needs=(Need.LOGGING,),
+        condition=_DEFAULT_SIDECAR,
     ),
     "vault-raft": PlatformFix(
         "Vault without Consul",
         drawback="Vault needs a third instance",
         settings=("vault.storage=raft",),
+        needs=(Need.CONSUL,),
     ),
     "agent-gc": PlatformFix(
         "less garbage collection in Consul agents",
         drawback="each agent needs up to 28 MB more",
         component="manifests/mitigations/agent-gc",
+        needs=(Need.CONSUL,),
     ),
     "no-eviction": PlatformFix(
         "pods stay on a lost node",
@@ -95,6 +129,7 @@ FIXES = {
             "kubernetes.unhealthy_zone_threshold=0.55",
             "kubernetes.large_cluster_size_threshold=50",
         ),
+        condition=_EVICTIONS,
     ),
 }
 
@@ -129,6 +164,22 @@ def _unknown_fix_error(name: str) -> Refused:
     if similar_names:
         advice = f"did you mean {similar_names[0]}? {advice}"
     return Refused(f"use --fix {name}", "no built-in fix and no folder has this name", advice)
+
+
+def refuse_without_effect(unfixed: Experiment, name: str) -> None:
+    """Check that a fix can take effect, because a run would otherwise credit it for nothing.
+
+    Raises:
+        Refused: the fix does not exist, or the run lacks what the fix changes.
+    """
+    fix = find_fix(name)
+
+    missing: list[str] = [need for need in fix.needs if need in unfixed.unmet_needs]
+    if fix.condition and not fix.condition.is_met(unfixed):
+        missing.append(fix.condition.text)
+    if missing:
+        cause = f"it would change nothing in this run of {unfixed.name}: it needs {missing[0]}"
+        raise Refused(f"test {name}", cause, f"remove the option --fix {shlex.quote(name)}")
 
 
 def fix_settings(unfixed: Experiment, names: Sequence[str]) -> list[str]:

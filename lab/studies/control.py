@@ -50,7 +50,7 @@ def run_or_reuse_control(
 
     if folder := find_control(fix.unfixed, out):
         console.text(
-            f"This takes {describe_minutes([fix.fixed])}. "
+            f"This takes {describe_minutes([extend_to_outlast(fix.fixed, [folder])])}. "
             f"The fix is compared with {folder}, {fix.describe_conditions()}."
         )
         return JudgedRun.read(folder)

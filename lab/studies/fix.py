@@ -15,7 +15,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
 from lab.experiments.experiment import Experiment
-from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings
+from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings, refuse_without_effect
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.history.history import History
 from lab.report.common_time import CommonTime
@@ -59,6 +59,9 @@ class FixTest:
         if before == after:
             cause = f"{unfixed.name} already has this fix"
             raise Refused(f"test {join_with_and(names)}", cause, "remove the option --fix")
+
+        for name in names:
+            refuse_without_effect(unfixed, name)
         return cls(tuple(names), fixed, unfixed)
 
     def describe_changes(self) -> list[str]:
@@ -120,7 +123,7 @@ def arms_with_fixes(
     the unchanged experiment comes first, as their control.
 
     Raises:
-        Refused: a fix does not exist.
+        Refused: a fix does not exist, or cannot take effect.
     """
     if not names:
         return tuple(arms)
@@ -128,6 +131,7 @@ def arms_with_fixes(
     unfixed = load_experiment(source, changes)
     all_arms = list(arms) or ["unchanged"]
     for name in names:
+        refuse_without_effect(unfixed, name)
         title = as_arm_name(Path(name).resolve().name)  # A fix can be the path of a folder.
         settings = [*fix_settings(unfixed, [name]), *expect_to_hold(unfixed)]
         all_arms.append(f"{title}: {shlex.join(settings)}")

@@ -11,7 +11,9 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.backends.dispatch import refuse_unsupported
 from lab.backends.judging import JudgedRun
+from lab.core.errors import Refused
 from lab.core.nodes import KUBELET, PODS_SLICE, RUNTIME
 from lab.core.paths import project
 from lab.experiments.fixes import FIXES, is_command_of_fix
@@ -372,3 +374,42 @@ def test_a_dry_run_names_the_change_and_what_both_runs_share(lab, fix, change, i
     assert answer.code == 0
     assert change in opening
     assert in_common in opening
+
+
+@pytest.mark.parametrize(
+    ("name", "arguments", "need"),
+    [
+        ("kubelet-weight", ["log-loss"], "shape.capped"),
+        ("kubelet-weight", ["cascade", "--set", "shape.capped=false"], "shape.capped"),
+        ("kubelet-weight", ["cascade", "--set", "shape.pods_weight=1"], "above 3"),
+        ("paced-logger", ["cascade", "--set", "workload.shipper=rsyslog"], "own sidecar"),
+        ("slow-eviction", ["cascade", "--set", "kubernetes.evict_pods=false"], "evict_pods"),
+        ("agent-gc", ["log-loss"], "consul_and_vault"),
+        ("vault-raft", ["log-loss"], "consul_and_vault"),
+    ],
+)
+@pytest.mark.parametrize("command", [["run"], ["sweep", "--out", "s"]], ids=["run", "sweep"])
+def test_a_fix_that_would_change_nothing_is_refused(lab, runs, command, name, arguments, need):
+    answer = lab(*command, *arguments, "--fix", name)
+    assert (answer.code, runs) == (2, [])
+    assert need in " ".join(answer.text.split())
+
+
+def test_the_weights_cannot_be_tested_on_an_existing_cluster():
+    fixed = FixTest.load(read_source("cascade"), [], ["kubelet-weight"]).fixed
+    with pytest.raises(Refused, match="CPU weights only on its own nodes"):
+        refuse_unsupported(fixed, "kind", existing_cluster=True)
+
+
+def test_the_estimate_of_a_fix_includes_outlasting_its_control(lab, runs, monkeypatch):
+    monkeypatch.setattr(
+        "lab.studies.control.History.read",
+        lambda _: SimpleNamespace(phase_span_s=lambda _: (0, 420)),
+    )
+    assert lab("run", "cascade").code == 0
+
+    def minutes(*options):
+        answer = lab("run", "cascade", "--fix", "kubelet-weight", *options)
+        return re.search(r"This takes about (\d+) minutes", answer.text)[1]
+
+    assert minutes("--stop-early") == minutes()

@@ -67,3 +67,17 @@ def test_the_refusal_of_kubernetes_default_eviction_rate_names_the_rate_that_is_
     cause = refusal("kubernetes: {node_eviction_rate: 0.1}").cause
     assert "kubernetes.node_eviction_rate=5" in cause
     assert "default" not in cause
+
+
+@pytest.mark.parametrize(
+    "command", [["run", "--world", "sim"], ["run", "--dry-run"], ["experiments", "validate"]]
+)
+def test_an_experiment_for_no_world_gets_one_message_with_both_causes(lab, tmp_path, command):
+    file = tmp_path / "nowhere.yaml"
+    file.write_text(source("agents: 2000, faults: [{fault: pause-agents, share: 0.01}]").text)
+
+    answer = lab(*command, str(file))
+
+    text = " ".join(answer.text.split())
+    assert answer.code == 2
+    assert "only works in the simulator, which cannot simulate the fault pause-agents" in text

@@ -13,6 +13,7 @@ from lab.studies.duration import (
     estimate_image_minutes,
     estimate_run_s,
 )
+from tests.support.recordings import recorded
 
 LONG_FLOOD = ("workload.backlog_s=4000", "outage_s=220", "recovery_s=1080")
 
@@ -37,12 +38,12 @@ def stamp_default_images(**made):
 
 
 def test_missing_images_count_once_and_only_on_kind():
-    assert describe_minutes([cascade()]) == "up to 16 minutes (9 to pull or build images first)"
-    assert describe_minutes([cascade(), cascade()]).startswith("up to 23 minutes (9 ")
-    assert describe_minutes([cascade()], on_kind=False) == "about 7 minutes"
+    assert describe_minutes([cascade()]) == "up to 17 minutes (9 to pull or build images first)"
+    assert describe_minutes([cascade(), cascade()]).startswith("up to 24 minutes (9 ")
+    assert describe_minutes([cascade()], on_kind=False) == "about 8 minutes"
 
     stamp_default_images()
-    assert describe_minutes([cascade()]) == "about 7 minutes"
+    assert describe_minutes([cascade()]) == "about 8 minutes"
 
 
 def test_an_image_that_only_this_run_needs_counts_with_its_program():
@@ -84,4 +85,11 @@ def test_no_backlog_makes_a_run_longer_than_its_timeline():
 
 
 def test_a_run_that_may_stop_early_also_names_its_full_length():
-    assert describe_run_duration(cascade(), on_kind=False).endswith("it takes 5 minutes longer.")
+    assert describe_run_duration(cascade(), on_kind=False).endswith("it takes 4 minutes longer.")
+
+
+def test_an_early_stop_is_not_expected_sooner_than_in_the_recorded_cascade():
+    begin_s, end_s = recorded("example").phase_span_s("recovery")
+    full = load_experiment("cascade")
+    saved_s = estimate_run_s(full) - estimate_run_s(cascade())
+    assert full.recovery_s - saved_s >= end_s - begin_s
