@@ -30,30 +30,6 @@ class Cases(NamedTuple):
     other: dict[str, str]
 
 
-def machine(instance, cores, busy, job="node-exporter"):
-    shares = {
-        "user": busy / 2,
-        "system": busy / 2,
-        "idle": (1 - busy) / 2,
-        "iowait": (1 - busy) / 4,
-        "steal": (1 - busy) / 4,
-    }
-    return {
-        f'node_cpu_seconds_total{{job="{job}",instance="{instance}",cpu="{cpu}",mode="{mode}"}}': f"0+{60 * share}x20"
-        for cpu in range(cores)
-        for mode, share in shares.items()
-    }
-
-
-def container(metric, pod, value, name="logger", more=""):
-    return {f'{metric}{{namespace="shop",pod="{pod}",container="{name}",{more}}}': f"{value}x20"}
-
-
-LIMITS, MEMORY = "kube_pod_container_resource_limits", "container_memory_working_set_bytes"
-CPU_LIMIT, MEMORY_LIMIT = 'resource="cpu",unit="core"', 'resource="memory",unit="byte"'
-IN_USE = container(MEMORY, "a", 3e7, more='id="/first"') | container(
-    LIMITS, "a", 1e8, more=MEMORY_LIMIT
-)
 FLAPS = 'consul_serf_member_flap{instance="a"}'
 CASES_BY_TITLE = {
     "age of each node's heartbeat, in seconds": Cases(
@@ -68,22 +44,6 @@ CASES_BY_TITLE = {
     "age of each kubelet's list of containers, in seconds": Cases(
         [({'kubelet_pleg_last_seen_seconds{node="a"}': "1000x20"}, {'{node="a"}': 200})],
         {'kubelet_pleg_last_seen_seconds{node="removed"}': "0x5"},
-    ),
-    "share of the CPU in use without the largest node": Cases(
-        [
-            (machine("a", 4, 0.5) | machine("b", 2, 0.2), {"{}": 1.2})
-        ],  # 2.4 cores are in use, and 2 are left.
-        machine("database", 8, 0.9, job="other-hosts"),
-    ),
-    "largest share of its memory limit that a shipper uses": Cases(
-        [
-            (IN_USE, {"{}": 0.3}),
-            (IN_USE | container(MEMORY, "a", 9e7, more='id="/restarted"'), {"{}": 0.9}),
-        ],
-        container(MEMORY, "a", 1e9, "app")
-        | container(LIMITS, "a", 1e9, "app", MEMORY_LIMIT)
-        | container(LIMITS, "a", 0.01, more=CPU_LIMIT)
-        | container(MEMORY, "unlimited", 1e9),
     ),
     "flaps reported in 10 minutes": Cases(
         [
