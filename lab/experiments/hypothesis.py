@@ -40,10 +40,7 @@ def with_default_hypothesis(experiment: Experiment) -> Experiment:
 
 def limit_plan_lines(experiment: Experiment) -> list[str]:
     """Return the lines with which a dry run describes the limits."""
-    lines = []
-    for limit in experiment.limits:
-        text = f"limit {limit.name}: {limit.describe()}"
-        lines.append(" ".join(text.splitlines()))  # A name may contain line breaks.
+    lines = [f"limit {limit.name}: {limit.describe()}" for limit in experiment.limits]
 
     if experiment.expected.limits_only:
         lines.append("the limits alone decide the verdict and the exit code")

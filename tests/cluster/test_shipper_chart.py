@@ -38,7 +38,7 @@ WRITERS = (
     "--writer-annotation",
     "example.com/logs=on",
 )
-PASSWORD = "planted-4f7c1e9b"
+PASSWORD = "Zq~7"  # No hash and no base64 has a tilde, so it cannot occur by chance.
 KAFKA = {"bootstrap.servers": "127.0.0.1:19092", "log_level": 0}
 NODE_STATE = "iptables -S; ip route; cat /etc/hosts; ls -d /var/lib/* /var/lib/cascade-lab/* 2>/dev/null || true"
 TRACES = [

@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.needs("openssl")]
 BOOTSTRAP = project() / "scripts" / "bootstrap"
 UV_VERSION = re.search(r"uv_version=(\S+)", BOOTSTRAP.read_text())[1]
 REAL_UV = cache() / "tools" / "bin" / "uv"
-PASSWORD = "s3cret-of-the-index"
+PASSWORD = "Zq~7"
 LOGIN = "Basic " + base64.b64encode(f"me:{PASSWORD}".encode()).decode()
 
 PYPROJECT = """

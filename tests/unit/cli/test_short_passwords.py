@@ -12,6 +12,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from lab.backends.existing.pull_secret import read_pull_secret
+from lab.core.errors import Refused
 from lab.live import command_log
 from lab.logs import containers
 from tests.support.shipper_inputs import (
@@ -44,6 +46,20 @@ def as_yaml(objects):
 
 def way(name, files, *words, marks=()):
     return pytest.param(files, words, id=name, marks=marks)
+
+
+def flux_way(name, secret, **reference):
+    release = kubernetes_object(
+        "HelmRelease",
+        "agent",
+        apiVersion="helm.toolkit.fluxcd.io/v2",
+        spec={
+            "chart": {"spec": {"chart": "./chart", "sourceRef": {"kind": "GitRepository"}}},
+            "valuesFrom": [{"kind": "Secret", "name": "own", **reference}],
+        },
+    )
+    objects = [release, kubernetes_object("Secret", "own", stringData=secret)]
+    return way(name, CHART | {".git/HEAD": "", "a.yaml": objects}, "a.yaml", marks=needs_helm)
 
 
 PATCHED_WAYS = [
@@ -90,6 +106,8 @@ PATCHED_WAYS = [
 ]
 ALLOY = {"image": "grafana/alloy:v1.9.0"}
 OTHER_WAYS = [
+    flux_way("flux-values", {"values.yaml": f"auth: {MARK}"}),
+    flux_way("flux-value", {"login": MARK}, valuesKey="login", targetPath="auth"),
     way(
         "url",
         {
@@ -213,6 +231,21 @@ def test_a_password_that_would_be_stored_is_refused_and_not_shown(run, words):
     )
     answer = run({"a.yaml": LOGIN, "mine.yaml": experiment}, *words)
     assert (answer.code, "No such option: --dry-run" in answer.text) == (2, False), answer.text
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        '{"auths": {"registry.example": {"username": "me", "password": "@PASSWORD@"}',
+        '{"auths": {"registry.example": "me:@PASSWORD@"}}',
+        '{"auths": {"other.example": {"username": "me", "password": "@PASSWORD@"}}}',
+    ],
+)
+def test_a_refused_pull_secret_is_not_quoted(tmp_path, password, config):
+    (tmp_path / "login.json").write_text(config.replace(MARK, password))
+    with pytest.raises(Refused) as refusal:
+        read_pull_secret(tmp_path / "login.json", "registry.example/team")
+    assert password not in str(refusal.value)
 
 
 def test_the_name_of_a_secret_is_no_password(lab):
