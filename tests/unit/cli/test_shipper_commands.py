@@ -74,13 +74,24 @@ def test_dry_run_shows_the_shipper_and_the_chosen_rounds(lab):
     ]
 
 
-def test_without_a_registry_the_dry_run_passes_and_the_run_is_refused(lab, monkeypatch):
+@pytest.mark.parametrize(
+    "command",
+    [
+        "shipper test one.conf",
+        "shipper fix one.conf",
+        "run cascade --set workload.deployment=one.conf",
+    ],
+)
+def test_dry_run_asks_neither_docker_nor_a_registry(lab, monkeypatch, command):
+    monkeypatch.setattr(deployment_images, "ping", lambda *_: pytest.fail("Docker was asked"))
+    monkeypatch.setattr(registry, "look_up", lambda *_, **__: pytest.fail("a registry was asked"))
+    answer = lab(*command.split(), "--dry-run", "--verbose")
+    assert answer.code == 0, answer.text
+
+
+def test_without_a_registry_the_run_is_refused(lab, monkeypatch):
     monkeypatch.setattr(
         registry, "look_up", lambda *_, **__: registry.Answer("no answer", "no connection")
-    )
-    answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1", "--dry-run")
-    assert (answer.code, "The image team/fluent-bit:1 is unchecked" in answer.text) == (0, True), (
-        answer.text
     )
     answer = lab("shipper", "test", "one.conf", "--image", "team/fluent-bit:1")
     assert (answer.code, "its registry does not answer" in answer.text) == (2, True), answer.text
