@@ -294,6 +294,7 @@ def _http_output(
     return http.HttpOutput(
         kind="otlp-grpc" if reader.flag(options.get("grpc")) else kind,
         urls=Text(f"{host}:{port}", host.where or name.where),
+        added_path=str(options.get("logs_uri", "")),
         tls=_read_tls(reader, name, options),
         tls_files=tls_settings(options, "tls.ca_file", "tls.crt_file", "tls.key_file"),
         server_name=options.get("tls.vhost"),

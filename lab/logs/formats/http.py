@@ -27,6 +27,7 @@ SERVED = (
     "Kafka, the bulk API of Elasticsearch and OpenSearch, OTLP, Loki's push API, Splunk HEC, "
     "and JSON over HTTP"
 )
+OTLP_LOGS_PATH = "/v1/logs"
 _LOGIN_HEADER = re.compile(
     r"(?i)(?!proxy-)[\w-]*(?:authorization|auth|key|token|secret|password|honeycomb-team)"
 )
@@ -68,6 +69,7 @@ class HttpOutput:
     kind: OutputKind | None  # With None, the path of the URL tells the protocol.
     urls: RawValue  # Each entry is a URL or HOST[:PORT].
     url_role: Role = "url"  # A variable that is a whole entry of `urls` has this role.
+    added_path: str = ""  # An output for OTLP appends this to each URL.
     port: int | None = None  # A URL without a port gets this one, or else that of its scheme.
 
     tls: bool = False
@@ -170,6 +172,30 @@ def _add_served_output(reader: Reader, place: Text, output: HttpOutput) -> None:
     settings.server_names += reader.values(output.server_name)
     settings.note_flush_delay(output.flush_s)
     settings.note_retry_pause(output.retry_pause_s)
+    if kind == "otlp-http":
+        for url in urls:
+            _warn_of_wrong_otlp_path(reader, place, url.path.rstrip("/") + output.added_path)
+
+
+def _warn_of_wrong_otlp_path(reader: Reader, place: Text, path: str) -> None:
+    """Warn of a path at which a real server takes no OTLP, since the lab's takes it at any path."""
+    protocol = kind_of_path(path.removesuffix(OTLP_LOGS_PATH))
+    if protocol == "loki":
+        target = "Loki's push API, which takes no OTLP"
+        advice = "Use Loki's endpoint /otlp, which takes logs at /otlp/v1/logs."
+    elif protocol not in (None, "otlp-http"):
+        target = "the path of another protocol"
+        advice = "Correct the path."
+    elif path.endswith(OTLP_LOGS_PATH * 2):
+        target = f"a path that has {OTLP_LOGS_PATH} twice, because the output appends it"
+        advice = "Remove it from the address."
+    else:
+        return
+
+    reader.settings.warnings.append(
+        f"The output {place} ({where(place)}) sends OTLP to {target}. {advice} "
+        "The lab's server accepts any path, so the test does not show this."
+    )
 
 
 def _read_urls(reader: Reader, place: Text, output: HttpOutput) -> list[Url]:

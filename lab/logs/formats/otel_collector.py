@@ -274,6 +274,7 @@ def _http_output(
         kind=protocol,
         urls=urls,
         url_role=url_role,
+        added_path="" if options.get("logs_endpoint") else http.OTLP_LOGS_PATH,
         tls=uses_tls,
         tls_files=tls_settings(tls, *_TLS_FILE_KEYS),
         tls_texts=tls_settings(tls, *_TLS_TEXT_KEYS),

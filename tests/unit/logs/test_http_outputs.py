@@ -559,3 +559,22 @@ def test_damaged_output_is_loaded_or_refused(tmp_path):
                     },
                 )
             )
+
+
+@pytest.mark.parametrize(
+    ("config", "advice"),
+    [
+        (otel("otlphttp", "endpoint: 'http://a.example/loki/api/v1/push'"), "/otlp"),
+        (otel("otlphttp", "logs_endpoint: 'http://a.example/api/prom/push'"), "/otlp"),
+        (otel("otlphttp", "endpoint: 'http://a.example/services/collector'"), "Correct the path"),
+        (otel("otlphttp", "endpoint: 'http://a.example/v1/logs'"), "twice"),
+        (bit("opentelemetry; Host a.example; Logs_Uri /loki/api/v1/push"), "/otlp"),
+        (otel("otlphttp", "endpoint: 'http://a.example/otlp'"), None),
+        (otel("otlphttp", "endpoint: 'http://a.example/insert/opentelemetry'"), None),
+        (otel("otlphttp", "logs_endpoint: 'http://a.example/otlp/v1/logs'"), None),
+        (bit("opentelemetry; Host a.example; Logs_Uri /otlp/v1/logs"), None),
+    ],
+)
+def test_otlp_to_a_path_that_takes_none_gets_a_warning(tmp_path, config, advice):
+    warnings = [text for text in load(tmp_path, {"main": config}).warnings if "OTLP" in text]
+    assert [advice in text for text in warnings] == ([True] if advice else [])
