@@ -15,10 +15,10 @@ from dataclasses import replace
 from functools import partial
 from typing import Literal, NamedTuple
 
-from lab.logs import writer_pods
 from lab.logs.formats import http, kafka
 from lab.logs.formats.filebeat_conditions import parse_condition
 from lab.logs.formats.format import Format
+from lab.logs.formats.pod_rules import ALWAYS, PodCondition, any_of
 from lab.logs.formats.reader import Options, RawValue, Reader
 from lab.logs.formats.settings import InputFilters
 from lab.logs.formats.text import Text, listed, located, mistake, section, sections, where
@@ -53,10 +53,11 @@ _KEY_DOTS_MAX = 5
 
 
 class _Input(NamedTuple):
-    """Holds an input and the namespace to which autodiscover confines it, or "" for all."""
+    """Holds an input, and the namespace and the condition to which autodiscover confines it."""
 
     setting: Setting
-    namespace: str = ""
+    namespace: str = ""  # This stands for all namespaces.
+    condition: PodCondition = ALWAYS
 
 
 def _read(reader: Reader, paths: Sequence[str]) -> Setting:
@@ -67,9 +68,9 @@ def _read(reader: Reader, paths: Sequence[str]) -> Setting:
     inputs = list(filter(_is_enabled_input, _find_inputs(reader, root["filebeat"])))
     _record_providers_and_modules(reader, root["filebeat"])
     editable_inputs = root.ensure_child(INPUTS)
-    for setting, namespace in inputs:
-        editable_inputs.append(setting)
-        _read_input(reader, section(setting.plain()), namespace)
+    for source in inputs:
+        editable_inputs.append(source.setting)
+        _read_input(reader, source)
     _read_processors(reader, tree.get("processors"))
 
     _read_state_folders(reader, tree)
@@ -136,15 +137,38 @@ def _find_inputs(reader: Reader, filebeat: Setting) -> Iterator[_Input]:
             yield from map(_Input, entries)
 
     for provider in filebeat["autodiscover"]["providers"]:
-        for setting in _discovered_inputs(provider):
-            yield _Input(setting, reader.value(provider["namespace"].value))
+        yield from _discovered_inputs(provider, reader.value(provider["namespace"].value))
 
 
-def _discovered_inputs(provider: Setting) -> Iterator[Setting]:
+def condition_of_input(root: Setting, setting: Setting) -> PodCondition:
+    """Return the condition for the pods whose logs one of the config's inputs reads."""
+    for provider in root["filebeat"]["autodiscover"]["providers"]:
+        for source in _discovered_inputs(provider):
+            if (source.setting.file, source.setting.path) == (setting.file, setting.path):
+                return source.condition
+    return ALWAYS
+
+
+def _discovered_inputs(provider: Setting, namespace: str = "") -> Iterator[_Input]:
+    conditions = []
     for template in provider["templates"]:
-        yield from template["config"]
+        written = template["condition"]
+        condition = parse_condition(written.plain()) if written.exists else ALWAYS
+        conditions.append(condition)
+        for setting in template["config"]:
+            yield _Input(setting, namespace, condition)
+
     if _pods_read_by_hints(provider) != "none":
-        yield _input_for_hints(provider["hints"])
+        yield _Input(_input_for_hints(provider["hints"]), namespace, _none_holds(conditions))
+
+
+def _none_holds(conditions: Sequence[PodCondition]) -> PodCondition:
+    """Return the condition for the hints, which apply to the pods that no template selects.
+
+    A template whose result is unknown is taken to be for another program, such as nginx.
+    """
+    is_selected = any_of(conditions)
+    return replace(is_selected, holds=lambda writers: not is_selected.holds(writers))
 
 
 def _pods_read_by_hints(provider: Setting) -> Literal["all", "annotated", "none"]:
@@ -172,28 +196,19 @@ def _input_for_hints(hints: Setting) -> Setting:
 
 
 def _record_providers_and_modules(reader: Reader, filebeat: Setting) -> None:
-    """Record what autodiscover needs, and warn if it may skip the lab's pods."""
+    """Record what autodiscover needs, and the modules as inputs that get no line."""
     for provider in filebeat["autodiscover"]["providers"]:
         reader.settings.components.add(f"providers.{provider['type'].text()}")
-        hinted_pods = _pods_read_by_hints(provider)
-        templates = sections(provider["templates"].plain())
-        has_only_conditions = templates and all("condition" in entry for entry in templates)
-
-        if hinted_pods == "annotated":
+        if _pods_read_by_hints(provider) == "annotated":
             place = where(provider["hints"]["default_config"].plain())
             reader.settings.needed_annotation = Text("co.elastic.logs/enabled", place)
-        elif hinted_pods == "none" and has_only_conditions:
-            reader.settings.warnings.append(
-                f"Each autodiscover template has a condition ({where(templates)}). "
-                "If none matches the lab's pods, no line arrives; "
-                f"a shipper test adapts them with {writer_pods.OPTIONS}."
-            )
 
     for module in filebeat["modules"]:
         reader.settings.other_inputs.append(reader.value(module["module"].value))
 
 
-def _read_input(reader: Reader, options: Options, namespace: str) -> None:
+def _read_input(reader: Reader, source: _Input) -> None:
+    options = section(source.setting.plain())
     kind = reader.value(options.get("type"), default="log")
     reader.settings.components.add(f"inputs.{kind}")
     if kind not in FILE_INPUTS:
@@ -207,14 +222,14 @@ def _read_input(reader: Reader, options: Options, namespace: str) -> None:
             "If it does, give your own version with --image."
         )
 
-    _record_files(reader, kind, options, namespace)
+    _record_files(reader, kind, options, source)
     for key in options:
         if key in ("include_lines", "exclude_lines"):
             reader.settings.add_filter(f"setting {key}", place=key)
     _read_processors(reader, options.get("processors"))
 
 
-def _record_files(reader: Reader, kind: str, options: Options, namespace: str) -> None:
+def _record_files(reader: Reader, kind: str, options: Options, source: _Input) -> None:
     # The input filestream has these settings in its scanner, and the older inputs at the top.
     scanner = section(options, "prospector", "scanner")
     interval = scanner.get("check_interval") or options.get("scan_frequency")
@@ -223,7 +238,8 @@ def _record_files(reader: Reader, kind: str, options: Options, namespace: str) -
 
     discovery_s = reader.seconds(interval, default=10.0)
     filters = InputFilters(
-        pod_fields=f"metadata.namespace={namespace}" if namespace else "",
+        pod_fields=f"metadata.namespace={source.namespace}" if source.namespace else "",
+        condition=source.condition,
         included_files=tuple(map(reader.value, listed(scanner.get("include_files")))),
         excluded_files=tuple(map(reader.value, listed(excluded))),
         follows_links=reader.flag(symlinks, default=kind == "container"),

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal
 
 from lab.logs.deployment import BrokerAddress, Output, RateLimit
-from lab.logs.formats.pod_rules import PodCondition, PodRule, opaque_condition
+from lab.logs.formats.pod_rules import ALWAYS, PodCondition, PodRule, opaque_condition
 from lab.logs.formats.text import Text, where
 
 TlsRole = Literal["ca", "certificate", "key"]
@@ -38,6 +38,8 @@ class InputFilters:
     pod_labels: str = ""
     namespace_labels: str = ""
     pod_fields: str = ""
+
+    condition: PodCondition = ALWAYS  # The input starts only for the pods for which this holds.
 
     # Regular expressions for a file's path
     included_files: tuple[Text, ...] = ()

@@ -12,13 +12,14 @@ import re
 from dataclasses import dataclass, field, replace
 
 from lab.core.errors import Refused
-from lab.logs.formats.pod_rules import compiled
+from lab.core.formatting import join_with_and
+from lab.logs.formats.pod_rules import PodRule, compiled
 from lab.logs.formats.settings import LogPath
 from lab.logs.inputs import writer_logs
 from lab.logs.inputs.container import Container
 from lab.logs.inputs.label_selectors import missing_options
-from lab.logs.inputs.writer_options import words_in
-from lab.logs.writer_pods import LABELLED_NAMESPACE, WriterPods
+from lab.logs.inputs.writer_options import find_options, words_in
+from lab.logs.writer_pods import LABELLED_NAMESPACE, OPTIONS, WriterPods
 
 _FIELD_REQUIREMENT = re.compile(r"metadata\.(namespace|name)\s*(!=|==?)\s*([\w.-]+)")
 """This matches a part of a field selector, such as `metadata.namespace!=kube-system`."""
@@ -39,6 +40,7 @@ def judge_inputs(
 ) -> Coverage:
     """Judge all `paths` of a config. Those in `matching` have a pattern for the writers' logs."""
     coverage = Coverage()
+    doubts = []
     for path in paths:
         title = f"{path.pattern} ({path.pattern.where})"
         is_matching = path in matching
@@ -46,14 +48,23 @@ def judge_inputs(
         if link_warning:
             coverage.warnings.append(link_warning)
 
-        if is_matching and not link_warning and not _failed_filter(path, writers):
-            coverage.tested.append(title)
-        else:
+        if not is_matching or link_warning or _failed_filter(path, writers):
             advice = _advice_for_path(container, path, writers, is_matching=is_matching)
             coverage.untested.append(f"The path {title} gets no line.{advice}")
+        elif path.filters.condition.holds(writers) is None:
+            doubts.append(
+                f"The path {title} has a condition, and the lab cannot tell whether it selects "
+                f"the writers. If it gets no line, use {OPTIONS}."
+            )
+        else:
+            coverage.tested.append(title)
 
     filtered = [path for path in matching if _failed_filter(path, writers)]
-    if filtered and not coverage.tested:
+    if coverage.tested:
+        coverage.untested += doubts
+    elif doubts:
+        coverage.warnings += doubts
+    elif filtered:
         warning, coverage.options = _explain_no_lines(container, filtered, writers)
         coverage.warnings.insert(0, warning)
     return coverage
@@ -83,9 +94,12 @@ def _explain_no_lines(
 
 
 def _failed_filter(path: LogPath, writers: WriterPods) -> str | None:
-    """Return by what an input skips the writers: "namespace", "name", "file name" or "label"."""
+    """Return by what an input skips the writers, such as "namespace", "file name" or "label"."""
     if failed := _failed_name_filter(path, writers.namespace):
         return failed
+    condition = path.filters.condition
+    if condition.holds(writers) is False:
+        return join_with_and(list(map(str, condition.fields))) or "a template"
     return "label" if missing_options(path, writers) else None
 
 
@@ -118,7 +132,8 @@ def _skips_file(path: LogPath, file: str) -> bool:
 def _needed_options(container: Container, path: LogPath, writers: WriterPods) -> list[str]:
     """Return the options with which the writers pass an input's filters, or [] if none help."""
     if not _failed_name_filter(path, writers.namespace):
-        return missing_options(path, writers)
+        for_condition = find_options([PodRule(path.pattern, path.filters.condition)], writers)
+        return [*(for_condition or []), *missing_options(path, writers)]
 
     candidates = _candidate_namespaces(path)
     if writer_logs.reads_writers(container, path, writers.namespace):

@@ -166,3 +166,42 @@ def test_other_programs_that_remove_the_labels_get_no_warning(plan, config):
     assert [
         says(plan(config % key), "the index rejects") for key in ("kubernetes", "kubernetes.host")
     ] == [False, True]
+
+
+def autodiscover(condition, *, hints):
+    template = {
+        "condition": condition,
+        "config": [{"type": "filestream", "paths": ["/var/log/pods/*/*/*.log"]}],
+    }
+    provider = {"type": "kubernetes", "hints.enabled": hints, "templates": [template]}
+    return filebeat(provider, key="filebeat.autodiscover.providers")
+
+
+def folders(deployment):
+    return [text.split("/")[3] for text in deployment.tested]
+
+
+@pytest.mark.parametrize(
+    ("condition", "option", "writers"),
+    [
+        ({"equals": {"kubernetes.namespace": "shop"}}, SHOP, {"namespace": "shop"}),
+        ({"contains.kubernetes.labels.a": "b"}, "--writer-label a=b", {"labels": {"a": "b"}}),
+    ],
+)
+def test_template_is_tested_only_if_its_condition_selects_the_writers(
+    plan, condition, option, writers
+):
+    config = autodiscover(condition, hints=True)
+    default, selected = plan(config), plan(config, **writers)
+    assert f"gets no line. To test it, use {option}." in default.untested[0]
+    # A pod that a template selects gets no input from its hints.
+    assert (folders(default), folders(selected)) == (["containers"], ["pods"])
+
+    alone = autodiscover(condition, hints=False)
+    assert (plan(alone).needed_options, plan(alone, **writers).warnings) == ((option,), ())
+
+
+def test_template_with_a_condition_of_unknown_result_is_not_called_tested(plan):
+    deployment = plan(autodiscover({"contains.kubernetes.container.image": "nginx"}, hints=True))
+    assert folders(deployment) == ["containers"]
+    assert "cannot tell" in deployment.untested[0]

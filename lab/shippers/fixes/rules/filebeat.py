@@ -9,6 +9,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 
 from lab.logs.formats.filebeat import (
     DATA_OPTIONS,
@@ -16,8 +17,9 @@ from lab.logs.formats.filebeat import (
     FILE_INPUTS,
     INPUTS,
     OVERRIDE,
+    condition_of_input,
 )
-from lab.logs.formats.settings import LogPath
+from lab.logs.formats.settings import InputFilters, LogPath
 from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix, merge_fixes, only_config_edits
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
@@ -37,12 +39,26 @@ _DEFAULT_FINGERPRINT_BYTES = 1024
 _NEW_FINGERPRINT_BYTES = 64
 _DEFAULT_SCAN_S = 10
 _NEW_SCAN_MS = 500
+_WRITE_HINTS_INPUT = Fix(
+    "hints-input",
+    NEW_FILES,
+    cause="The hints start Filebeat's built-in input, which differs between the versions before 9.",
+    note="Write your input into `hints.default_config`, and run the command again. "
+    "The patch can then edit it too.",
+    is_manual=True,
+)
 
 
 def find_fixes(scope: EditScope) -> Iterator[Fix]:
     """Yield the fixes that this config lacks."""
     file_inputs = [source for source in scope.config.root[INPUTS] if _type(source) in FILE_INPUTS]
-    inputs = scope.tested_inputs(file_inputs, _paths_of)
+    inputs = scope.tested_inputs(file_inputs, partial(_paths_of, scope.config.root))
+
+    # An edit of the hints' built-in input must repeat that input, which is known since version 9.
+    has_built_in_input = not all(source.is_written for source in inputs)
+    if has_built_in_input and not scope.has_version(FINGERPRINT_VERSION):
+        inputs = [source for source in inputs if source.is_written]
+        yield _WRITE_HINTS_INPUT
 
     queue_bytes = max(_queue(scope)["disk"]["max_size"].number(0), DISK_BUFFER_BYTES)
     storage = choose_storage(scope, buffers_bytes=queue_bytes)
@@ -78,7 +94,13 @@ def _type(source: Setting) -> str:
     return source["type"].text() or "log"
 
 
-def _paths_of(source: Setting) -> list[LogPath]:
+def _paths_of(root: Setting, source: Setting) -> list[LogPath]:
+    """Return an input's paths, with the condition on which autodiscover starts the input."""
+    filters = InputFilters(condition=condition_of_input(root, source))
+    return [replace(path, filters=filters) for path in _patterns_of(source)]
+
+
+def _patterns_of(source: Setting) -> list[LogPath]:
     """Return an input's paths, or the folders to which `include_files` confines it.
 
     The expression `^/var/log/pods/` gives `/var/log/pods/**`. A variable in a path becomes a star.

@@ -67,7 +67,7 @@ def tested_pipeline(scope: EditScope, whole: Pipeline) -> Pipeline:
     """Return the inputs that read the logs of the lab's test pods, and the sections after them."""
     tails = [source for source in whole.inputs if plugin_of(source) == "tail"]
     inputs = scope.tested_inputs(tails, _paths_of)
-    test_log_files = writer_files(scope.namespace) if scope.namespace else []
+    test_log_files = writer_files(scope.writers.namespace) if scope.writers else []
     return downstream_of(inputs, whole, test_log_files)
 
 

@@ -16,6 +16,7 @@ from lab.logs.formats.tree import ConfigEdit, Setting
 from lab.logs.image_versions import image_version, parse_version
 from lab.logs.inputs.globs import fixed_folder, is_within, matches
 from lab.logs.inputs.writer_logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
+from lab.logs.writer_pods import WriterPods
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.user_files import may_be_user_limit
@@ -33,20 +34,20 @@ class EditScope:
 
     Args:
         allowed: the costs that the user accepts.
-        namespace: the writers' namespace. None widens the scope to the logs of all pods.
+        writers: the test's pods. None widens the scope to the logs of all pods.
         empty_dir: whether the user wants new state in an `emptyDir` volume, and not on the node.
         user_lines: the result of `read_user_lines`. None means that the user wrote everything.
     """
 
     config: ShipperConfig
     allowed: Collection[Choice]
-    namespace: str | None
+    writers: WriterPods | None
     empty_dir: bool = False
     user_lines: Sequence[str] | None = field(default=None, repr=False)
 
     @property
     def covers_all_pods(self) -> bool:
-        return not self.namespace
+        return self.writers is None
 
     def has_version(self, version: str) -> bool:
         """Return whether the image has at least this version.
@@ -93,15 +94,21 @@ class EditScope:
         pod_inputs = [source for source in inputs if self._reads_pod_logs(paths_of(source))]
         if not pod_inputs:
             return list(inputs[:1])
-        if self.covers_all_pods:
+        if self.writers is None:
             return pod_inputs
 
-        writer_inputs = [source for source in pod_inputs if self._reads_writers(paths_of(source))]
+        writer_inputs = [
+            source for source in pod_inputs if self._reads_writers(paths_of(source), self.writers)
+        ]
         return writer_inputs or pod_inputs[:1]
 
-    def _reads_writers(self, paths: Iterable[LogPath]) -> bool:
+    def _reads_writers(self, paths: Iterable[LogPath], writers: WriterPods) -> bool:
         container = self.config.container
-        return any(reads_writers(container, path, namespace=self.namespace or "") for path in paths)
+        return any(
+            reads_writers(container, path, writers.namespace)
+            and path.filters.condition.holds(writers) is not False
+            for path in paths
+        )
 
     def _reads_pod_logs(self, paths: Iterable[LogPath]) -> bool:
         for path in paths:

@@ -53,7 +53,7 @@ def find_fixes(
     """
     if config.program not in RULES:
         return []
-    scope = EditScope(config, allowed, writers.namespace, empty_dir, user_lines)
+    scope = EditScope(config, allowed, writers, empty_dir, user_lines)
     fixes = _with_untested_edits(scope, _fixes_with_marked_limits(scope))
     return [_fit_to_version(scope, fix) for fix in fixes]
 
@@ -87,7 +87,7 @@ def _fixes_with_marked_limits(scope: EditScope) -> list[Fix]:
 def _with_untested_edits(scope: EditScope, fixes: list[Fix]) -> Iterator[Fix]:
     """Add to each fix a description of what it would also change for the logs of other pods."""
     rules = RULES[scope.config.program]
-    edits_for_all_pods = {fix.name: fix.edits for fix in rules(replace(scope, namespace=None))}
+    edits_for_all_pods = {fix.name: fix.edits for fix in rules(replace(scope, writers=None))}
     tested = {(edit.file, edit.path) for edit in only_config_edits(edits_of(fixes))}
 
     for fix in fixes:

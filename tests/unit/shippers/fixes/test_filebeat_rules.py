@@ -72,7 +72,7 @@ def test_templates_hints_and_input_files_are_edited(tmp_path):
     default = {"type": "container", "paths": [POD_LOGS]}
     provider = {
         "type": "kubernetes",
-        "templates": [{"config": [TEMPLATE]}],
+        "templates": [{"condition.contains.container.image": "nginx", "config": [TEMPLATE]}],
         "hints.enabled": True,
         "hints.default_config": default,
     }
@@ -134,3 +134,27 @@ def test_a_version_without_fingerprints_gets_no_shorter_one(tmp_path):
             tmp_path, filebeat(), container={"image": "docker.elastic.co/beats/filebeat:7.17.3"}
         ).fixes()
     )
+
+
+def test_hints_without_a_default_config_get_a_disk_queue_and_advice_before_version_9(tmp_path):
+    provider = {"type": "kubernetes", "hints.enabled": True}
+    config = filebeat(**{"filebeat.autodiscover.providers": [provider]})
+    del config["filebeat.inputs"]
+    original = shipper(tmp_path, config, container={"image": "elastic/filebeat:8.15.0"})
+
+    fixed = original.fixed().tree()
+    assert (list(original.usable()), fixed["filebeat.autodiscover.providers"]) == (
+        ["disk-queue"],
+        [provider],
+    )
+    [advice] = [fix.note for fix in original.fixes().values() if not fix.edits]
+    assert "hints.default_config" in advice
+
+
+def test_a_template_that_does_not_select_the_writers_is_not_edited(tmp_path):
+    template = {"condition": {"equals": {"kubernetes.namespace": "shop"}}, "config": [TEMPLATE]}
+    providers = [{"type": "kubernetes", "templates": [template]}]
+    original = shipper(tmp_path, filebeat(**{"filebeat.autodiscover.providers": providers}))
+
+    assert original.fixed().tree()["filebeat.autodiscover.providers"] == providers
+    assert original.fixes()["frequent-scan"].untested
