@@ -29,7 +29,13 @@ from lab.checkers.series import (
 )
 from lab.core.formatting import short_node
 from lab.core.reasons import ReasonCode
-from lab.core.series import APP_NODE_SERIES, TIMED_OUT_MS, find_series
+from lab.core.series import (
+    APP_NODE_SERIES,
+    POOL_COUNTS_PROBE,
+    POOL_COUNTS_TIMEOUT_S,
+    TIMED_OUT_MS,
+    find_series,
+)
 from lab.core.series_types import Need
 from lab.history.history import History, Sample
 
@@ -135,7 +141,7 @@ def describe_gaps(
         samples = history.samples(series)
 
     observations = _observations(history, series, samples)
-    pause_s_max = _pause_s_max(series, steady_samples(observations, times))
+    pause_s_max = _pause_s_max(history, series, steady_samples(observations, times))
     coverage = _measure_coverage(observations, times, period, pause_s_max)
     if not coverage.is_unseen:
         return None
@@ -157,7 +163,7 @@ def describe_unseen_target(
     observations = _observations(history, series, history.samples(series))
     observations_by_target = by_target(observations)
     # A probe that takes its targets in turn has too few samples in the steady phase alone.
-    pause_s_max = _pause_s_max(series, observations)
+    pause_s_max = _pause_s_max(history, series, observations)
 
     for target in sorted(targets):
         node = short_node(target)
@@ -197,14 +203,21 @@ def _measure_coverage(
     return _Coverage(period, clip_periods(gaps, period))
 
 
-def _pause_s_max(series: str, observations: Samples) -> float:
+def _pause_s_max(history: History, series: str, observations: Samples) -> float:
     """Return the longest pause between two samples of a target that is not yet a gap."""
     pauses_s = []
     for samples in by_target(observations).values():
         pauses_s += [later.at_s - earlier.at_s for earlier, later in pairwise(samples)]
 
     interval_s = max(median(pauses_s), INTERVAL_S_MIN) if pauses_s else INTERVAL_S_MIN
-    return GAP_INTERVALS_MIN * interval_s + TIMED_OUT_MS.get(series, 0) / 1000
+    return GAP_INTERVALS_MIN * interval_s + _timeout_s(history, series)
+
+
+def _timeout_s(history: History, series: str) -> float:
+    """Return how long the probe of a series waits for an answer, or 0 if it never has to."""
+    if POOL_COUNTS_PROBE in history.probes.intersection(find_series(series).probes):
+        return POOL_COUNTS_TIMEOUT_S
+    return TIMED_OUT_MS.get(series, 0) / 1000
 
 
 def _observations(history: History, series: str, samples: Samples) -> list[Sample]:

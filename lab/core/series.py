@@ -334,11 +334,24 @@ _POD_SERIES = [
     ),
 ]
 
+POOL_COUNTS_PROBE = "gossip_counts"
+POOL_COUNTS_TIMEOUT_S = 20.0
+"""In a large pool, that probe waits this long for an overloaded server before it asks again."""
+
 _GOSSIP_SERIES = [
     *_group(
         _series("members_alive", "Members of the gossip pool that are alive."),
         _series("members_failed", "Members of the gossip pool marked as failed."),
         _series("members_left", "Members that left the gossip pool."),
+        _series(
+            "gossip_phantoms",
+            "Members that a Consul server lists as alive although they are gone; "
+            "a lower bound while members of the stand-in are alive.",
+        ),
+        probes=["gossip", POOL_COUNTS_PROBE],
+        needs=[Need.CONSUL],
+    ),
+    *_group(
         _series("joins_per_s", "Members that joined the gossip pool per second."),
         _series(
             "gossip_false_positives", "Members marked as failed although their process is running."
@@ -348,11 +361,6 @@ _GOSSIP_SERIES = [
             "members_returned",
             "Members that returned after they were marked as failed, since the start of the run.",
             is_counter=True,
-        ),
-        _series(
-            "gossip_phantoms",
-            "Members that a Consul server lists as alive although they are gone; "
-            "a lower bound while members of the stand-in are alive.",
         ),
         probes=["gossip"],
         needs=[Need.CONSUL],

@@ -46,7 +46,7 @@ class RestOfPool(Strict):
         LIFE_S, ge=1, le=600, description="time until the death of a member is announced"
     )
     join_share: Annotated[float, SIMULATED] = Field(
-        0.03,
+        0.1,
         ge=0,
         le=1,
         description="share of the members that also join at each server, "

@@ -17,12 +17,13 @@ from lab.core.clock import Clock
 from lab.core.errors import Unavailable
 from lab.core.protocols import Probe, Reading
 from lab.core.reasons import ReasonCode, code_of
+from lab.core.series import POOL_COUNTS_PROBE, POOL_COUNTS_TIMEOUT_S
 from lab.probes.polling import SimpleProbe, measured, polling_probe, reason
 from lab.probes.rest_of_pool import RestOfPoolWatch
 
 INTERVAL_S = 5.0
 """The counts come with 20 kB of other facts, so they are asked for less often than a short list."""
-TIMEOUT_S = 10.0
+TIMEOUT_S = POOL_COUNTS_TIMEOUT_S
 NEWS_DELAY_S = 3.0
 """A member is no phantom for this long after its death, because the news needs time to arrive."""
 
@@ -61,7 +62,7 @@ class PoisonMeter:
         """
         measure = partial(self._measure_server, server)
         return polling_probe(
-            "gossip_counts", measure, interval_s=INTERVAL_S, timeout_s=TIMEOUT_S, max_in_flight=1
+            POOL_COUNTS_PROBE, measure, interval_s=INTERVAL_S, timeout_s=TIMEOUT_S, max_in_flight=1
         )
 
     def agent_probe(self, agents: ConsulClient) -> Probe:

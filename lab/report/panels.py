@@ -498,7 +498,7 @@ def _poison_panels(history: History) -> Iterator[Panel]:
         line("gossip_agent_phantoms", "at a random agent", "n4", "dots"),
         line("stand_in_members_alive", "the stand-in's members that really live", "good"),
     ]
-    note = "Members that are gone, but listed as alive. A gap is an answer that took over 10 s."
+    note = "Members that are gone, but listed as alive. In a gap, Consul was too slow to answer."
     yield Panel("poison", "Poison in the gossip pool", "members", phantoms, note, tall=True)
 
     note = "Since the start of the run. A busy agent drops messages when its queue is full."

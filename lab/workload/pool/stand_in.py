@@ -27,9 +27,9 @@ GOSSIP_INTERVAL_S = 0.2
 """This is memberlist's interval on a LAN."""
 QUIET_AFTER_S = 5.0
 """After this long without a packet, the real members have stopped gossiping to gone ones."""
-OPEN_JOINS_MAX = 32
+OPEN_JOINS_MAX = 64
 """At most this many joins wait for one server. Consul 1.2.2 accepts any number, and keeps a copy of
-its list for each, until it is killed for its memory."""
+its list for each, until it is killed for its memory. Later versions accept 128."""
 JOIN_TIMEOUT_S = 120.0
 """A join waits this long for a slow server, because giving up would free no memory there."""
 _RECEIVE_BYTES = 65_536

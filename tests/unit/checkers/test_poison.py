@@ -73,6 +73,14 @@ def test_a_server_that_is_too_slow_to_count_has_not_recovered_and_leaves_no_gap(
     assert story.link(10).status == "fired"
 
 
+def test_slow_answers_are_no_gap():
+    story = with_stand_in(cascade(), phantoms=(150, END)).add(1, "probes", names=["gossip_counts"])
+    story.series("members_alive", "pool", lambda _: 53, every_s=2)
+    samples = story.samples["members_alive", "pool"]
+    samples[:] = [sample for sample in samples if sample[0] < 150 or sample[0] % 18 == 1]
+    assert 5 in story.link(10).evidence["still_out"]
+
+
 def test_a_server_that_is_too_slow_to_count_proves_no_clean_pool():
     assert too_slow_from(with_stand_in(baseline()), begin_s=150).link(5).status == "unknown"
 
