@@ -32,6 +32,7 @@ from lab.core.progress import ProgressStep
 from lab.core.requests import REQUESTS_FILES, requests_for_history
 from lab.core.stored import find_stored, open_stored
 from lab.experiments.experiment import Experiment
+from lab.experiments.time_lapse import FLOOD_S
 from lab.history.causes import CauseTracker
 from lab.history.history import HISTORY_FILE, HistoryWriter
 from lab.live.console import LabConsole
@@ -46,6 +47,8 @@ from lab.sim.chain.world import ProgressCallback, simulate
 from lab.sim.constants import Rules
 from lab.sim.fit.store import current_calibration
 from lab.sim.gossip.pool import GossipPool, PoolSize
+from lab.sizing.corrections import Corrections
+from lab.sizing.flood import plan_backlog
 
 COMPILE_TIMEOUT_S = 600.0
 """Compiling may take this long, which is several times as long as on an idle machine."""
@@ -217,7 +220,17 @@ def _create_job(experiment: Experiment, command: str, git: Mapping[str, object])
         if limit_cores is not None:
             costs = replace(costs, logger_cores=limit_cores)
 
-    return SimulationJob(experiment, costs, header, provenance.code_digest())
+    return SimulationJob(with_sized_backlog(experiment), costs, header, provenance.code_digest())
+
+
+def with_sized_backlog(experiment: Experiment) -> Experiment:
+    """Adapt the backlog to `workload.drain_s`, wherever a run on containers would adapt it.
+
+    The simulated machine ships the backlog that is written in `cascade` in about `FLOOD_S`.
+    """
+    workload = experiment.workload
+    plan = plan_backlog(workload.backlog_s * workload.drain_s / FLOOD_S)
+    return Corrections(plan.by_field()).apply(experiment)
 
 
 @gc_disabled()

@@ -9,7 +9,7 @@ from typing import Annotated
 from pydantic import Field
 
 from lab.core.strict import Strict
-from lab.experiments.traits import SIMULATED, Traits
+from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 
 TARGET_MEMBERS = 41_000
 """About this many members came and went in Target's incident."""
@@ -52,7 +52,7 @@ class RestOfPool(Strict):
         description="share of the members that also join at each server, "
         "which then sends its whole list",
     )
-    pass_on_share: Annotated[float, SIMULATED] = Field(
+    pass_on_share: Annotated[float, NOT_SIMULATED] = Field(
         round(TARGET_WORKLOADS / (TARGET_WORKLOADS + PHANTOMS_TYPICAL), 2),
         ge=0,
         le=1,

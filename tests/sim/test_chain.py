@@ -7,6 +7,7 @@ from collections import Counter
 import numpy as np
 import pytest
 
+from lab.backends.simulator import with_sized_backlog
 from lab.checkers.judge import judge
 from lab.checkers.verdict import Verdict
 from lab.core.paths import project
@@ -19,7 +20,7 @@ from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import RunPlan, arrivals_in_second
 from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
-from lab.sim.chain.pods import EVICTED, FREE_ROW, REMOVING, RUNNING, STOPPING, Pods
+from lab.sim.chain.pods import EVICTED, FREE_ROW, PENDING, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import builtin_calibration_path, load_calibration
 
@@ -30,7 +31,7 @@ COSTS = Costs()
 
 @functools.cache
 def simulated(name: str, seed: int, *changes: str) -> tuple[History, Verdict]:
-    experiment = load_experiment(name, [f"seed={seed}", *changes])
+    experiment = with_sized_backlog(load_experiment(name, [f"seed={seed}", *changes]))
     outcome = simulate(experiment, load_calibration(builtin_calibration_path(experiment)).costs())
     return (history := History(outcome.events)), judge(history, parse_requests(outcome.requests))
 
@@ -148,6 +149,19 @@ def test_a_silent_node_is_lost_after_the_grace_and_its_pods_move_after_the_toler
     assert moved.controllers.evictions == 2
     assert moved.pods.count_in_state(EVICTED) == 2
     assert starved(90).pods.count_in_state(RUNNING) == 10
+
+
+@pytest.mark.parametrize(("max_skew", "placed"), [(None, 10), (3, 3)])
+def test_lost_nodes_count_for_the_skew_of_the_only_ready_node(max_skew, placed) -> None:
+    setup = ClusterSetup(10, 5, 1.5, 0, max_skew=max_skew)
+    platform = Platform(setup, COSTS, np.random.default_rng(1))
+    for at_s in range(40):
+        platform.simulate_second(float(at_s), PlatformLoad(frozen_kubelets=4))
+    assert platform.pods.count_in_state(PENDING) == 10 - placed
+
+    for at_s in range(40, 200):
+        platform.simulate_second(float(at_s), PlatformLoad())
+    assert platform.pods.count_in_state(RUNNING) == 10
 
 
 def test_a_longer_toleration_delays_the_first_eviction():

@@ -21,7 +21,7 @@ from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.observer import OBSERVER, SERVER_COUNT, MemberChange, ObserverList
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.platform import Platform
-from lab.sim.chain.pods import EVICTED, RUNNING, STARTING, STOPPING
+from lab.sim.chain.pods import AGENT_STATES
 from lab.sim.constants import NO_PUSH_PULL_LIMIT, Rules
 from lab.sim.gossip import script
 from lab.sim.gossip.pool import SIMULATED_MEMBERS_MAX, PoolSize, ScriptAction, script_rows
@@ -140,7 +140,7 @@ class PodAgents:
     def _block_agents_on_full_nodes(self, at_ms: int, platform: Platform) -> AgentStalls:
         """Let each agent on a full node wait for the CPU, and then run until the second ends."""
         pods = platform.pods
-        rows = pods.rows_in_state(STARTING, RUNNING, EVICTED, STOPPING)
+        rows = pods.rows_in_state(*AGENT_STATES)
         is_on_full_node = platform.nodes.is_full[pods.node[rows]]
 
         members = SERVER_COUNT + pods.number[rows][is_on_full_node]

@@ -8,7 +8,7 @@ Vault and of the deploys. If raft can commit c writes a second and gets u, then
 and the backlog grows by u - c each second. For example, with c = 1,000 and u = 500, a write takes
 twice its idle time. With u = 2,000, the backlog is 2 s long after two seconds, so the leader loses
 its lease, and there are no answers until the next one is elected. All requests also wait behind the
-answers to blocking queries (queries.py).
+answers to blocking queries (queries.py), and behind the joins of a stand-in (server_list.py).
 
 The model has raft's timers for production (raft_multiplier 1), not the lab's, which are twice as
 long. Source: consul agent/ae/ae.go (an agent's own writes).
@@ -22,6 +22,7 @@ from lab.sim.chain.catalog import NEVER_S, Catalog
 from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.parameters import Costs
 from lab.sim.chain.queries import QueryQueue
+from lab.sim.chain.server_list import ServerList
 
 HEALTH_CHECK_INTERVAL_S = 10.0
 """A pod's health check runs this often (manifests/workload/app.yaml)."""
@@ -38,18 +39,27 @@ LEADER_LOST_AFTER_S = 1.5
 """The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
 ELECTION_DURATION_S = 2.0
 """An election takes one to two election time-outs of 1 s."""
+JOINS_WAITS_PER_WRITE = 0.4
+"""Behind a stand-in's joins, the ten writes of a login took as long as four single ones."""
 
 
 class ConsulServers:
     """Models the three servers as one, with a single raft log and a single queue of queries."""
 
     def __init__(
-        self, catalog: Catalog, costs: Costs, rng: np.random.Generator, queries: QueryQueue
+        self,
+        catalog: Catalog,
+        costs: Costs,
+        rng: np.random.Generator,
+        queries: QueryQueue,
+        server_list: ServerList | None = None,
     ) -> None:
+        """Start idle. `server_list` has the members of a stand-in, if the run has one."""
         self.catalog = catalog
         self.costs = costs
         self.rng = rng
         self.queries = queries
+        self.server_list = server_list
 
         self.writes_per_s = 0.0
         self.write_backlog = 0.0  # Raft has not committed these writes yet.
@@ -83,9 +93,9 @@ class ConsulServers:
         return at_s < self.leaderless_until_s
 
     def extra_latency_ms(self) -> float:
-        """Return how long a request waits behind raft's backlog and the blocking queries."""
+        """Return how long a request waits behind raft's backlog, the queries and the joins."""
         backlog_ms = 1000 * self.write_backlog / self.costs.raft_writes_per_s
-        return backlog_ms + self.queries.extra_latency_ms()
+        return backlog_ms + self.queries.extra_latency_ms() + self._joins_wait_ms()
 
     def draw_write_ms(self, at_s: float) -> float | None:
         """Return the latency of a write to the leader, or None if there is no leader."""
@@ -111,7 +121,12 @@ class ConsulServers:
             writes_ms.append(write_ms)
 
         # Each latency includes the whole queue of queries, which in fact drains meanwhile.
-        return own_ms + sum(writes_ms) - self.queries.saved_by_draining_ms(write_count)
+        saved_ms = self.queries.saved_by_draining_ms(write_count)
+        saved_ms += (1 - JOINS_WAITS_PER_WRITE) * write_count * self._joins_wait_ms()
+        return own_ms + sum(writes_ms) - saved_ms
+
+    def _joins_wait_ms(self) -> float:
+        return 0.0 if self.server_list is None else self.server_list.extra_latency_ms()
 
     def _draw_latency_ms(self, median_ms: float, spread: float) -> float:
         return median_ms * float(self.rng.lognormal(0, spread)) + self.extra_latency_ms()

@@ -12,6 +12,7 @@ Nodes are indices into the arrays of `AppNodes`, and pods are *rows* of those of
 """
 
 import heapq
+import math
 from dataclasses import dataclass
 
 import numpy as np
@@ -35,6 +36,7 @@ class Controllers:
     lifecycle: PodLifecycle
     timers: Timers
     evicts_pods: bool  # If False, the pods tolerate a NotReady node for ever.
+    max_skew: int | None  # A node takes at most this many pods more than the emptiest one.
     evictions: int = 0
 
     def scale_deployment(self, wanted: int) -> None:
@@ -100,7 +102,14 @@ class Controllers:
         emptiest_first = [(int(pod_counts[node]), int(node)) for node in ready_nodes]
         heapq.heapify(emptiest_first)
 
+        # Lost nodes count for the skew, so the first node that returns does not get all pods.
+        pods_per_node_max = math.inf
+        if self.max_skew is not None and not self.nodes.ready.all():
+            pods_per_node_max = pod_counts[~self.nodes.ready].min() + self.max_skew
+
         for row in pending:
             pod_count, node = heapq.heappop(emptiest_first)
+            if pod_count >= pods_per_node_max:
+                break
             heapq.heappush(emptiest_first, (pod_count + 1, node))
             self.lifecycle.schedule(row, node)

@@ -5,16 +5,16 @@ A node may use no more CPU than its *cap*. Three kinds of consumers compete for 
 * The *system* is the kubelet and the container runtime.
 * The *apps* are what the pods do apart from shipping logs. Each asks for less than a fair share.
 * *Greedy* containers take what they can get: *loggers* (the sidecars that ship logs) with a
-  backlog, pods that start, and the busy processes of a fault.
+  backlog, pods that start, agents that hear of a stand-in's members, and a fault's busy processes.
 
 After an outage of Kafka, the loggers are greedy until they have shipped their backlog. Meanwhile
 the system gets only the small share that its cgroup weight guarantees, and the kubelet slows down
 (kubelet.py). If it does not renew its lease in time, the node becomes NotReady.
 
-A *pinned* node has one core, so the weight decides alone, and a high one *protects* the system. With
-a low one and a long period of the cap, the kubelet *falls behind*, and renews its lease ever more
-rarely. This is fitted to runs on containers, in which starved kubelets kept renewing their leases
-if the node was not pinned, or had the default period.
+A *pinned* node has one core, so the weight decides alone, and a high one *protects* the system.
+With a low one and a long period of the cap, the kubelet *falls behind*, and renews its lease ever
+more rarely. This is fitted to runs on containers, in which starved kubelets kept renewing their
+leases if the node was not pinned, or had the default period.
 
 For example, take a cap of 1 core, of which the system is guaranteed 0.02 and the apps need 0.2. Two
 loggers with a backlog get 0.39 each, and a kubelet that needs 0.04 gets half of that.

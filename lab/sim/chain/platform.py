@@ -20,8 +20,17 @@ from lab.sim.chain.lifecycle import NodeChange, PodLifecycle, PodTransition
 from lab.sim.chain.nodes import AppNodes
 from lab.sim.chain.parameters import Costs, Timers
 from lab.sim.chain.plan import LINES_PER_BURST_REQUEST
-from lab.sim.chain.pods import APP_STATES, NO_NODE, RUNNING, RUNTIME_STATES, STARTING, PodRows, Pods
-from lab.sim.chain.sharing import Floats, sum_per_node
+from lab.sim.chain.pods import (
+    AGENT_STATES,
+    APP_STATES,
+    NO_NODE,
+    RUNNING,
+    RUNTIME_STATES,
+    STARTING,
+    PodRows,
+    Pods,
+)
+from lab.sim.chain.sharing import Floats, satisfied_ratio, sum_per_node
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +44,7 @@ class ClusterSetup:
     timers: Timers = field(default_factory=Timers)
     pinned_period_s: float | None = None  # The cap has this period, if each node has one core.
     evicts_pods: bool = True  # If False, the pods of a NotReady node stay on it.
+    max_skew: int | None = None  # A node takes at most this many pods more than the emptiest one.
     routes_by_consul: bool = False  # Users' requests go through a balancer that follows Consul.
 
 
@@ -50,6 +60,7 @@ class PlatformLoad:
     pods_wanted: int | None = None  # None leaves the Deployment's replicas as they are.
     pod_to_end: int | None = None  # A rolling update ends the pod in this row.
     gossip_packets: Floats | None = None  # (P,) Each pod's Consul agent handles this many packets.
+    agent_demand_cores: float = 0.0  # Each agent needs this for the members of a stand-in.
 
 
 @dataclass(slots=True)
@@ -71,7 +82,8 @@ class _Consumers(NamedTuple):
 class Platform:
     """Holds all nodes and pods, and advances them by one second at a time.
 
-    `logger_cores` has the (N,) CPU that each node's loggers used in the last second.
+    `logger_cores` has the (N,) CPU that each node's loggers used in the last second, and
+    `unserved_agents` the (N,) agents whose demand was not met. Half of a demand counts 0.5.
     """
 
     def __init__(self, setup: ClusterSetup, costs: Costs, rng: np.random.Generator) -> None:
@@ -90,10 +102,11 @@ class Platform:
 
         self.lifecycle = PodLifecycle(self.pods, self.nodes.names, costs, rng)
         self.controllers = Controllers(
-            self.nodes, self.pods, self.lifecycle, setup.timers, setup.evicts_pods
+            self.nodes, self.pods, self.lifecycle, setup.timers, setup.evicts_pods, setup.max_skew
         )
         self.lines = LogLineCounts()
         self.logger_cores: Floats = np.zeros(setup.nodes)
+        self.unserved_agents: Floats = np.zeros(setup.nodes)
         self._pages_so_far = 0
 
     def simulate_second(self, at_s: float, load: PlatformLoad) -> list[PodTransition | NodeChange]:
@@ -164,14 +177,18 @@ class Platform:
         new_lines = lines_by_row[writers]
 
         runtime_demand = self._runtime_demand(in_runtime)
-        logger_cores, start_cores, _ = self._share_cpu(
+        agents = self._busy_agents(load)
+        logger_cores, start_cores, _, agent_cores = self._share_cpu(
             runtime_demand,
             self._app_demand(load, writers, new_lines),
             _Consumers(pods.node[writers], self._logger_demand(load, writers, new_lines)),
             _Consumers(pods.node[starting], np.full(len(starting), self.costs.start_cores)),
             _stress_workers(load),
+            agents,
         )
 
+        unserved = 1 - satisfied_ratio(agent_cores, agents.demand_cores)
+        self.unserved_agents = sum_per_node(agents.nodes, unserved, len(self.nodes.names))
         self._write_and_ship_logs(writers, new_lines, logger_cores)
         self.lifecycle.advance_starts(starting, start_cores)
         runtime_cores = runtime_demand * self.nodes.runtime_satisfied_ratio
@@ -187,6 +204,12 @@ class Platform:
 
         group_ends = np.cumsum([len(group.nodes) for group in greedy])
         return np.split(cores, group_ends[:-1])
+
+    def _busy_agents(self, load: PlatformLoad) -> _Consumers:
+        rows = self.pods.rows_in_state(*AGENT_STATES)
+        if not load.agent_demand_cores:
+            rows = rows[:0]  # Idle agents would only slow down a simulation with many pods.
+        return _Consumers(self.pods.node[rows], np.full(len(rows), load.agent_demand_cores))
 
     def _runtime_demand(self, rows: PodRows) -> Floats:
         """Return the (N,) cores that would finish all work on these pods at once, up to the cap."""

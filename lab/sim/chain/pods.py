@@ -18,6 +18,8 @@ from numpy.typing import NDArray
 FREE_ROW, PENDING, CREATING, STARTING, RUNNING, EVICTED, STOPPING, REMOVING = range(8)
 APP_STATES = (RUNNING, EVICTED, STOPPING)
 """In these states a pod's app runs, so it answers requests and writes log lines."""
+AGENT_STATES = (STARTING, *APP_STATES)
+"""In these states a pod's Consul agent runs."""
 RUNTIME_STATES = (CREATING, STOPPING, REMOVING)
 """In these states a pod waits for work of its node's container runtime."""
 

@@ -157,17 +157,22 @@ def answer_rate_per_s(experiment: Experiment, costs: Costs) -> float:
     That is the spare CPU divided by the work of an answer: 0.3 cores / 3 ms are 100 a second.
     Services per pod and a shared service were measured in different runs, so each has its figures.
     """
+    has_own_services = experiment.workload.own_services
+    answer_core_s = OWN_SERVICE_ANSWER_CORE_S if has_own_services else costs.watch_answer_s
+    return servers_spare_cores(experiment, costs) / answer_core_s
+
+
+def servers_spare_cores(experiment: Experiment, costs: Costs) -> float:
+    """Return the CPU that all servers together can use beyond their steady use."""
     shape = experiment.shape
     if experiment.workload.own_services:
-        answer_core_s = OWN_SERVICE_ANSWER_CORE_S
         raised_cap_cores = max(shape.core_cap_cores, CORE_NODE_CAP_MULTIPLE * CORE_NODE_CORES)
         node_spare_cores = raised_cap_cores - CORE_NODE_CORES
     else:
-        answer_core_s = costs.watch_answer_s
         node_spare_cores = shape.core_cap_cores - costs.core_cores
 
     spare_cores = min(node_spare_cores, _cores_allowed_by_leader(shape.consul_cap_multiple))
-    return max(SPARE_CORES_MIN, spare_cores) / answer_core_s
+    return max(SPARE_CORES_MIN, spare_cores)
 
 
 def _cores_allowed_by_leader(cap_multiple: float) -> float:

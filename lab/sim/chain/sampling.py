@@ -15,10 +15,12 @@ import numpy as np
 from lab.sim.chain.agents import PodAgents
 from lab.sim.chain.deploys import DEPLOY_STEPS, DeployResult
 from lab.sim.chain.latencies import REQUEST_TIMEOUT_MS, Latencies
+from lab.sim.chain.observer import SERVER_COUNT
 from lab.sim.chain.platform import Platform
 from lab.sim.chain.pods import CREATING, EVICTED, PENDING, REMOVING, RUNNING, STARTING, STOPPING
 from lab.sim.chain.record import EventCollector, timeout_reason
 from lab.sim.chain.services import LOGIN_EVERY_S, Services
+from lab.sim.chain.stand_in import StandIn
 from lab.sim.chain.vault import ACTIVE_CODE, INSTANCE_NAMES, SEALED_CODE
 
 SAMPLED_NODES_MAX = 12
@@ -42,6 +44,7 @@ class Sampler:
     events: EventCollector
     platform: Platform
     agents: PodAgents
+    stand_in: StandIn | None
     services: Services
     latencies: Latencies
     rng: np.random.Generator
@@ -50,6 +53,7 @@ class Sampler:
         """Take the samples that are due at `at_s`, the end of the second just simulated."""
         self._sample_broker(at_s, is_up=is_broker_up)
         self._sample_cluster(at_s)
+        self._sample_stand_in(at_s)
         self._sample_gossip(at_s)
         self._sample_nodes(at_s)
         self._sample_agent_read(at_s - 0.5)  # Reads are sampled twice a second.
@@ -99,13 +103,35 @@ class Sampler:
         add(at_s, "log_backlog_bytes_max", "pod-max", backlog_bytes_max)
 
     def _sample_gossip(self, at_s: int) -> None:
-        for series, value in self.agents.pool_samples().items():
+        counts = self.agents.pool_samples()
+        if self.stand_in:
+            counts["members_alive"] += self.stand_in.server.alive_count
+            counts["members_failed"] += self.stand_in.server.failed_count
+            counts["gossip_phantoms"] += self.stand_in.count_phantoms()
+
+        for series, value in counts.items():
             self.events.add_sample(at_s, series, "pool", value)
         health_score = self.agents.observer.health_score()
         self.events.add_sample(at_s, "memberlist_health_score", "server", health_score)
 
+    def _sample_stand_in(self, at_s: int) -> None:
+        stand_in = self.stand_in
+        if stand_in is None:
+            return
+
+        add = self.events.add_sample
+        add(at_s, "stand_in_members_total", "pool", stand_in.came)
+        add(at_s, "stand_in_members_alive", "pool", stand_in.came - stand_in.died)
+        add(at_s, "gossip_deaths_dropped", "servers", SERVER_COUNT * stand_in.server.deaths_dropped)
+        for node, name in enumerate(self.platform.nodes.names[: self._sampled_nodes_max]):
+            add(at_s, "gossip_deaths_dropped", name, round(stand_in.deaths_dropped_by_node[node]))
+
+    @property
+    def _sampled_nodes_max(self) -> int:
+        return SAMPLED_NODES_MAX_THINNED if self.agents.is_thinned else SAMPLED_NODES_MAX
+
     def _sample_nodes(self, at_s: int) -> None:
-        sampled_max = SAMPLED_NODES_MAX_THINNED if self.agents.is_thinned else SAMPLED_NODES_MAX
+        sampled_max = self._sampled_nodes_max
         line_bytes = self.platform.costs.line_bytes
 
         backlog_lines = self.platform.backlog_lines_by_node()

@@ -2,7 +2,8 @@
 
 Each second runs the models in the order of cause and effect. The *plan* says which traffic and
 faults come from outside, and the *platform* (Kubernetes) reacts. The pods' Consul agents gossip
-about that, and Consul's servers and their clients follow. Samples are taken at the second's end.
+about that, a *stand-in* adds the rest of the pool, and Consul's servers and their clients follow.
+Samples are taken at the second's end.
 
 All models draw from one random generator, which starts from the experiment's seed. So an experiment
 always gives the same history, as long as the order of the draws stays the same.
@@ -23,17 +24,25 @@ from lab.sim.chain.consul import ConsulServers
 from lab.sim.chain.deploys import DEPLOY_INTERVAL_S
 from lab.sim.chain.latencies import REQUESTS_CSV_HEADER, Latencies, RequestBatch
 from lab.sim.chain.lifecycle import NodeChange, PodEvent, PodTransition
+from lab.sim.chain.observer import SERVER_COUNT
 from lab.sim.chain.parameters import Costs, Timers, system_share_factor
 from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
-from lab.sim.chain.queries import create_queries
+from lab.sim.chain.queries import create_queries, servers_spare_cores
 from lab.sim.chain.record import EventCollector, record_run_end, record_run_start
 from lab.sim.chain.rolling_update import RollingUpdater, Scaling
 from lab.sim.chain.sampling import Sampler
+from lab.sim.chain.server_list import ServerList
 from lab.sim.chain.services import Services
+from lab.sim.chain.stand_in import StandIn
 
 UNREPORTED_POD_EVENTS = (PodEvent.STARTED, PodEvent.SIGNALLED)
 """The models need these changes of a pod's containers, but Kubernetes does not report them."""
+
+STAND_IN_NOTE = (
+    "The stand-in's members do not gossip in the model. Each only costs CPU, "
+    "and stays listed as alive if a server drops the message about its death."
+)
 
 ProgressCallback = Callable[[int, int], None]
 """The simulation calls this after each second, with the seconds done and the seconds in total."""
@@ -80,10 +89,12 @@ class Simulation:
         self.rolling_updater = RollingUpdater(plan.pod_count)
         replacing_s = plan.end_s - plan.outage_begin_s  # No pod is replaced in the steady phase.
         self.agents = PodAgents(plan.pod_count, replacing_s, costs, rng)
+        self.stand_in = _create_stand_in(experiment, plan, costs, rng)
 
         catalog = Catalog(plan.pod_count, pods_max=self.agents.members_max)
         queries = create_queries(experiment, plan, costs)
-        self.services = Services(ConsulServers(catalog, costs, rng, queries))
+        server_list = self.stand_in.server if self.stand_in else None
+        self.services = Services(ConsulServers(catalog, costs, rng, queries, server_list))
         self.latencies = Latencies(self.platform, costs, rng)
         self._uses_balancer = experiment.workload.through == "balancer"
         self._lines_before_time_lapse = 0.0
@@ -91,7 +102,13 @@ class Simulation:
 
         self.events = EventCollector()
         self.sampler = Sampler(
-            self.events, self.platform, self.agents, self.services, self.latencies, rng
+            self.events,
+            self.platform,
+            self.agents,
+            self.stand_in,
+            self.services,
+            self.latencies,
+            rng,
         )
         record_run_start(self.events, experiment, plan, self.platform, header)
 
@@ -109,6 +126,8 @@ class Simulation:
             member = change.member_name
             self.events.add(change.at_s, "member_change", member=member, state=change.status)
 
+        if self.stand_in:
+            self.stand_in.simulate_second(self.platform, pod_changes)
         self.services.simulate_second(at_s, member_changes, pod_changes)
         self._record_requests(at_s, load)
 
@@ -123,6 +142,8 @@ class Simulation:
         opening, *later_events = self.events.sorted_events()  # The opening event sorts first.
 
         fidelity = [*_fidelity_notes(self._fitted_run_count), *self.agents.caveats()]
+        if self.stand_in:
+            fidelity.append(STAND_IN_NOTE)
         opening = replace(opening, fields={**opening.fields, "fidelity": fidelity})
         requests = [REQUESTS_CSV_HEADER, *self.latencies.request_lines]
         return SimulationOutput([opening, *later_events], requests)
@@ -166,6 +187,7 @@ class Simulation:
             pods_wanted=scaling.pods_wanted,
             pod_to_end=scaling.pod_to_end,
             gossip_packets=self.agents.packets_by_pod_row(self.platform),
+            agent_demand_cores=self.stand_in.agent_demand_cores if self.stand_in else 0.0,
         )
 
     def _record_cluster_change(self, at_s: int, change: PodTransition | NodeChange) -> None:
@@ -212,10 +234,24 @@ def _cluster_setup(experiment: Experiment, plan: RunPlan) -> ClusterSetup:
         timers=timers,
         pinned_period_s=experiment.shape.cap_period_s if experiment.shape.pinned else None,
         evicts_pods=experiment.kubernetes.evict_pods,
+        max_skew=experiment.kubernetes.max_skew or None,
         # Requests follow Consul's catalog only if each pod has its own service. With a shared one,
         # the model sends them to the pods of Ready nodes.
         routes_by_consul=workload.through == "balancer" and bool(workload.own_services),
     )
+
+
+def _create_stand_in(
+    experiment: Experiment, plan: RunPlan, costs: Costs, rng: np.random.Generator
+) -> StandIn | None:
+    settings = experiment.rest_of_pool
+    if not settings.members:
+        return None
+
+    # The servers' CPU grows with the number of pods, as it does for blocking queries.
+    spare_cores = plan.scale * servers_spare_cores(experiment, costs) / SERVER_COUNT
+    server = ServerList(settings.members, spare_cores, rng)
+    return StandIn(settings, plan.pod_count, plan.node_count, server)
 
 
 def _fidelity_notes(fitted_runs: int) -> list[str]:
