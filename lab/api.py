@@ -25,10 +25,10 @@ from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command
+from lab.deployments.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.experiments.shipper import ShipperInput
 from lab.history.history import History
 from lab.live.console import terminal
-from lab.logs.deployment import ShipperInput
-from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.results.table import kind_of
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.proof.stored import JudgedFix

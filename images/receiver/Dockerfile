@@ -1,4 +1,4 @@
-# This image has Python and cramjam. The receiver's code comes with its pod (lab/logs/destinations/http_servers/pod.py).
+# This image has Python and cramjam. The receiver's code comes with its pod (lab/deployments/destinations/http_servers/pod.py).
 FROM cascade-lab/python:3.11 AS built
 LABEL cascade-lab.stage=yes
 

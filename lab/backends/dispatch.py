@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from lab.adapters.clock import SystemClock
 from lab.backends import requirements
 from lab.backends.judging import JudgedRun
+from lab.backends.own_shipper import OwnShipper
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.history.sizing import SizingRecord
@@ -36,6 +37,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     console: LabConsole,
     target: "RemoteTarget | None" = None,
     *,
+    own_shipper: OwnShipper | None,
     sizing_to_follow: SizingRecord | None = None,
     has_next_run: bool = False,
 ) -> JudgedRun:
@@ -49,6 +51,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
             `format_run_command` returns.
         console: shows the progress.
         target: an existing cluster to use instead of kind.
+        own_shipper: the user's shipper, if the experiment has one.
         sizing_to_follow: the sizing of the run on kind that this run is compared with.
         has_next_run: the command makes another run on kind after this one.
 
@@ -70,6 +73,7 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
             out,
             command,
             console,
+            own_shipper=own_shipper,
             sizing_to_follow=sizing_to_follow,
             has_next_run=has_next_run,
         )
@@ -78,11 +82,14 @@ def run_experiment(  # noqa: PLR0913  # Each back end has options of its own.
     choose_folder(experiment.name, out, Path("runs"), SystemClock())
     experiment = remote.without_unavailable_shippers(experiment, console)
     with remote.deployed(target, [experiment], console) as cluster:
-        return existing_runner.run(cluster, experiment, out, command, console)
+        return existing_runner.run(cluster, experiment, out, command, console, own_shipper)
 
 
 def print_plan(
-    experiment: Experiment, console: LabConsole, target: "RemoteTarget | None" = None
+    experiment: Experiment,
+    console: LabConsole,
+    target: "RemoteTarget | None",
+    own_shipper: OwnShipper | None,
 ) -> None:
     """Print what a run on containers would do, for `--dry-run`.
 
@@ -95,7 +102,7 @@ def print_plan(
     if target:
         remote.print_plan(target, [experiment], console)
     else:
-        dry_run.print_plan(experiment, console)
+        dry_run.print_plan(experiment, console, own_shipper)
 
 
 def refuse_unsupported(

@@ -14,6 +14,7 @@ from typing import Any
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
 from lab.adapters.secrets import AppRoleCredentials, VaultKeys
+from lab.backends.own_shipper import PreparedDeployment
 from lab.core import paths
 from lab.core.series_types import Need
 from lab.experiments.experiment import Experiment
@@ -21,9 +22,8 @@ from lab.experiments.runtime import runtime_for
 from lab.logs.accounting import account_for_lines
 from lab.logs.arrivals import LineArrivals
 from lab.logs.counter import count_acknowledged, count_arrived
-from lab.logs.deployment import Deployment
 from lab.logs.follower import TopicFollower
-from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S, nothing_delivered_error, nothing_shipped_error
+from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S, nothing_shipped_error
 from lab.logs.table import DEFAULT_SHIPPER, DEPLOYED_SHIPPER, OWN_SHIPPER
 from lab.logs.tally import parse_tallies
 from lab.platform.cluster import PlatformCluster
@@ -35,7 +35,7 @@ def probe_context(
     experiment: Experiment,
     cluster: PlatformCluster,
     kube: Kube,
-    deployment: Deployment | None = None,
+    deployment: PreparedDeployment | None = None,
 ) -> ProbeContext:
     """Return the clients and settings that the standard probes need for this experiment."""
     workload = experiment.workload
@@ -65,7 +65,7 @@ def _deployer_credentials(cluster: PlatformCluster) -> AppRoleCredentials | None
 
 
 def topics_to_follow(
-    experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None
+    experiment: Experiment, cluster: PlatformCluster, deployment: PreparedDeployment | None = None
 ) -> TopicFollower | None:
     """Return a follower of the shippers' topics, or None if the run needs none."""
     if not experiment.workload.logging or _are_tallies_enough(experiment, cluster):
@@ -86,7 +86,7 @@ def _are_tallies_enough(experiment: Experiment, cluster: PlatformCluster) -> boo
 
 
 def _new_follower(
-    experiment: Experiment, cluster: PlatformCluster, deployment: Deployment | None = None
+    experiment: Experiment, cluster: PlatformCluster, deployment: PreparedDeployment | None = None
 ) -> TopicFollower:
     patterns = None
     if deployment:
@@ -100,7 +100,7 @@ def _new_follower(
 
 
 def logs_arrive(
-    context: ProbeContext, waited_s: float, deployment: Deployment | None = None
+    context: ProbeContext, waited_s: float, deployment: PreparedDeployment | None = None
 ) -> bool:
     """Return whether each followed shipper has delivered a line, as in `World.logs_arrive`."""
     follower = context.topics
@@ -116,7 +116,7 @@ def logs_arrive(
     shipper = silent[0]
     arrivals = follower.arrivals[shipper.name]
     if deployment and shipper.deployed:
-        raise nothing_delivered_error(context.kube, deployment, arrivals, waited_s)
+        raise deployment.no_lines_error(context.kube, arrivals, waited_s)
     raise nothing_shipped_error(context.kube, shipper, arrivals, waited_s)
 
 

@@ -92,7 +92,7 @@ def _advice_on_unsimulated(experiment: Experiment, settings: Sequence[FieldSetti
 
 
 def check_for_containers(experiment: Experiment) -> None:
-    """Refuse `agents`, a shipper with a mistake, and a missing, invalid or useless component."""
+    """Refuse `agents`, and a missing, invalid or useless component."""
     if experiment.agents is not None:
         raise Refused(
             f"run {experiment.agents} agents on containers",
@@ -100,17 +100,10 @@ def check_for_containers(experiment: Experiment) -> None:
             "add --world sim, or use --set workload.pods=50",
         )
 
-    # The imports below are late, because they load the Kubernetes client.
-    if experiment.workload.deployment.path or experiment.workload.shipper_config:
-        from lab.backends import shipper_input  # noqa: PLC0415
-
-        # Both functions raise if the user's input has a mistake.
-        shipper_input.config_warnings(experiment)
-        shipper_input.deployment_of(experiment)
-
     for component in experiment.components:
         find_kustomization(component)
     if experiment.components:
+        # This import is late, because it loads the Kubernetes client.
         from lab.platform import components, overlays  # noqa: PLC0415
 
         if components.can_render():  # Otherwise the run validates them, once it has kubectl.

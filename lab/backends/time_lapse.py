@@ -8,14 +8,12 @@ younger, so a shipper may keep lines that it would lose in real time.
 import math
 from collections.abc import Iterator
 
+from lab.backends.own_shipper import OwnShipper
 from lab.core.errors import Refused
 from lab.core.formatting import long_duration, number
-from lab.core.paths import resolve_in_project
 from lab.experiments.experiment import Experiment
 from lab.experiments.time_lapse import LINE_BYTES, TimeLapse
-from lab.logs.deployment import Deployment
-from lab.logs.inputs.config import inspect_config
-from lab.logs.table import OWN_SHIPPER, STOCK_SHIPPERS, Shipper
+from lab.logs.table import LINE_AGE_S_BY_CONFIG, OWN_SHIPPER, Shipper
 
 DISK_SHARE_MAX = 0.8
 """The backlog may take this share of the free disk. The rest is for the lines' envelopes, and for
@@ -23,13 +21,6 @@ the run itself."""
 
 UNCOMPRESSED_LOG_BYTES = 2 * 10 * 2**20
 """The kubelet rotates a container's log at 10 MiB, and compresses all files but the last two."""
-
-_PLACEHOLDER_VARIABLES = {
-    **dict.fromkeys(("KAFKA", "KAFKA_TOPIC", "POD_NAME", "NODE_NAME"), "lab"),
-    "LOG_FILE": "/app.log",
-    "STATE_DIR": "/state",
-}
-"""These values stand in for the variables that a shipper's config gets in a run."""
 
 
 def disk_bytes(experiment: Experiment) -> int:
@@ -63,7 +54,7 @@ def require_disk(experiment: Experiment, free_bytes: float) -> None:
     )
 
 
-def real_time_differences(experiment: Experiment, deployment: Deployment | None) -> list[str]:
+def real_time_differences(experiment: Experiment, own_shipper: OwnShipper | None) -> list[str]:
     """Return a sentence for each way in which a real outage could lose more lines than this run."""
     time_lapse = experiment.time_lapse
     if time_lapse is None:
@@ -71,17 +62,21 @@ def real_time_differences(experiment: Experiment, deployment: Deployment | None)
 
     sentences: list[str] = []
     for shipper in experiment.workload.shippers:
-        sentences += _differences_of(shipper, deployment, time_lapse, experiment.workload.pods)
+        sentences += _differences_of(shipper, own_shipper, time_lapse, experiment.workload.pods)
     return sentences
 
 
 def _differences_of(
-    shipper: Shipper, deployment: Deployment | None, time_lapse: TimeLapse, pods: int
+    shipper: Shipper, own_shipper: OwnShipper | None, time_lapse: TimeLapse, pods: int
 ) -> Iterator[str]:
     name = "your shipper" if shipper.name == OWN_SHIPPER else shipper.name
     backlog_s = time_lapse.backlog_s
 
-    age_s_max = _line_age_s_max(shipper, deployment)
+    if shipper.name == OWN_SHIPPER:
+        age_s_max = own_shipper.line_age_s_max if own_shipper else None
+    else:
+        age_s_max = LINE_AGE_S_BY_CONFIG.get(shipper.config, math.inf)
+
     if age_s_max is None:
         yield (
             f"the lab does not know whether {name} drops lines by their age, "
@@ -104,29 +99,3 @@ def _differences_of(
                 f"{name}, and rotates the lines of a time-lapse at other moments than those of a "
                 "real outage"
             )
-
-
-def _line_age_s_max(shipper: Shipper, deployment: Deployment | None) -> float | None:
-    """Return the age at which the shipper drops a line, or None if the lab cannot tell."""
-    if shipper.deployed and deployment:
-        return deployment.line_age_s_max
-
-    program = _configurable_program(shipper.image)
-    if not program or not shipper.config:
-        # The lab's own sidecar and its rsyslog retry for ever.
-        return None if shipper.name == OWN_SHIPPER else math.inf
-
-    try:
-        config_file = resolve_in_project(shipper.config)
-        config = inspect_config(config_file, program, _PLACEHOLDER_VARIABLES)
-    except Refused:  # A user's own command may supply what the config lacks.
-        return None
-    return config.settings.line_age_s_max
-
-
-def _configurable_program(image: str) -> str | None:
-    """Return the name of the stock shipper that has this image and a config, if there is one."""
-    for stock in STOCK_SHIPPERS:
-        if stock.config and stock.image == image:
-            return stock.name
-    return None

@@ -12,7 +12,7 @@ import typer
 
 from lab.adapters.clock import SystemClock
 from lab.backends.existing import remote
-from lab.backends.kind import deployments, local_lab, prepare, release
+from lab.backends.kind import local_lab, prepare, release, removal
 from lab.cli.context_options import (
     ContextOption,
     KubeconfigOption,
@@ -200,7 +200,7 @@ def _heal_local_lab(console: LabConsole) -> None:
             healed = healing.claim_and_heal(ledger, main_cluster)
 
         release.lift_caps(console, main_cluster)
-        uninstalled = deployments.uninstall_after_run(console, main_cluster)
+        uninstalled = removal.uninstall_after_run(console, main_cluster)
         removed_clusters = prepare.remove_temporary_clusters(console, clusters)
         release.await_app(console, main_cluster)
 

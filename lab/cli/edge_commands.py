@@ -15,7 +15,7 @@ from urllib.parse import unquote
 
 import typer
 
-from lab.backends.dispatch import format_run_command, refuse_unsupported
+from lab.backends.dispatch import format_run_command
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.help import flag, register_command
@@ -43,6 +43,7 @@ from lab.studies.edge.result import Grade, SearchResult, SearchRun
 from lab.studies.edge.spec import SearchSpec
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
+from lab.studies.own_shipper import refuse_unrunnable
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, parse_variants
 
@@ -211,7 +212,7 @@ def _default_folder(
 def _refuse_unsupported_range(spec: SearchSpec, world: str, *, existing_cluster: bool) -> None:
     for end in spec.axis.ends:
         for experiment in spec.experiments_at(end):
-            refuse_unsupported(experiment, world, existing_cluster=existing_cluster)
+            refuse_unrunnable(experiment, world, existing_cluster=existing_cluster)
 
 
 def _print_plan(

@@ -17,8 +17,8 @@ import typer
 from lab.cli.help import flag, repeatable, with_parameters
 from lab.cli.output import path_option
 from lab.cli.time_option import time_option
-from lab.logs.deployment import ShipperInput
-from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
+from lab.deployments.writer_pods import LAB_NAMESPACE, WriterPods, parse_pairs
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.scenarios.table import SCENARIOS
 

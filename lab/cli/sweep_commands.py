@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.backends.dispatch import refuse_unsupported
 from lab.backends.existing.expectation import changes_for_existing_cluster
 from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
@@ -33,6 +32,7 @@ from lab.live.console import LabConsole, terminal
 from lab.studies.attempts import RUN_ATTEMPTS_MAX
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
+from lab.studies.own_shipper import refuse_unrunnable
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, location_of, parse_variants
 
@@ -210,7 +210,7 @@ def _refuse_unsupported_sweep(
         raise Refused(tried, "each round has its own", advice)
 
     for experiment in study.experiments.values():
-        refuse_unsupported(experiment, world, existing_cluster=existing_cluster)
+        refuse_unrunnable(experiment, world, existing_cluster=existing_cluster)
 
 
 def _sets_seed(study: Study) -> bool:

@@ -13,8 +13,8 @@ from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
 from lab.core import paths
+from lab.core.trees import strings
 from lab.experiments.experiment import Experiment
-from lab.logs.formats.text import strings
 
 KUSTOMIZATION_FILES = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 """The names under which kustomize looks for the main file of a folder."""

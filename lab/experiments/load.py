@@ -16,6 +16,7 @@ from pathlib import Path
 from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap
 
+from lab.core.credentials import passwords_in_assignments
 from lab.core.errors import Refused
 from lab.core.paths import expand_user
 from lab.core.redaction import redact_url_passwords
@@ -28,10 +29,9 @@ from lab.experiments.links import LINK_MODULES
 from lab.experiments.locations import Location, format_location, is_within
 from lab.experiments.overrides import apply_overrides
 from lab.experiments.relative_paths import resolve_relative_paths
+from lab.experiments.shipper import ShipperInput
 from lab.experiments.time_lapse import real_time_notice
 from lab.experiments.yaml_source import FILE_BYTES_MAX, decode_text, parse_fields, to_plain_data
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.credentials import passwords_in_assignments
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
 SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"

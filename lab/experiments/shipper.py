@@ -13,8 +13,8 @@ from pydantic import ConfigDict, Field, model_validator
 
 from lab.core import paths
 from lab.core.image_names import with_default_tag
+from lab.core.strict import Strict
 from lab.logs import table
-from lab.logs.deployment import ShipperInput
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 
 __all__ = [
@@ -22,6 +22,7 @@ __all__ = [
     "ComparedShipper",
     "Shipper",
     "ShipperDeployment",
+    "ShipperInput",
     "changed_shipper",
     "with_compared",
 ]
@@ -36,6 +37,48 @@ if TYPE_CHECKING:
 else:
     Shipper = Literal[tuple(SHIPPERS)]
     ComparedShipper = Literal[_COMPARABLE_NAMES]
+
+
+class ShipperInput(Strict):
+    """Names a shipper as a team keeps it in git."""
+
+    path: str = Field(
+        description="a Helm chart, manifests (file, folder or kustomization), a config file, "
+        "or a stock shipper's name"
+    )
+    values: list[str] = Field(
+        default_factory=list, description="values files of a chart, as for helm --values"
+    )
+    set_values: list[str] = Field(
+        default_factory=list,
+        description="single values of a chart, as for helm --set; "
+        "for other inputs, variables as NAME=VALUE",
+    )
+    version: str = Field(
+        "", description="version of a chart in a repository, as for helm --version"
+    )
+    namespace: str = Field("", description="namespace of the objects that name none")
+    program: str = Field(
+        "",
+        description="program that reads the config, if the lab does not recognise it; "
+        "`other` leaves the config unread",
+    )
+    image: str = Field(
+        "", description="image to run instead of the input's own, or of the program's stock image"
+    )
+    release: str = Field(
+        "",
+        description="name of a chart's release, or of the release to test if a wrapper has several",
+    )
+    skip_init_containers: list[str] = Field(
+        default_factory=list, description="init containers to leave out, by name"
+    )
+    destination: list[str] = Field(
+        default_factory=list,
+        repr=False,
+        description="destinations as KIND=URL of a program whose config is unread; "
+        "only in a shipper test",
+    )
 
 
 class ShipperDeployment(ShipperInput):

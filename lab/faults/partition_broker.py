@@ -16,8 +16,8 @@ CHAIN = Chain("LAB-CUT", hooks=("FORWARD",))
 
 BROKER_PORTS = ("9092", "19092", "9100:9199")
 """The broker listens on these ports for the loggers, for the host, and for deployed shippers
-(manifests/core/kafka-config.yaml, `lab.logs.destinations.kafka.listeners`). All are cut, so that
-the lab's probe sees what the loggers see."""
+(manifests/core/kafka-config.yaml, `lab.deployments.destinations.kafka.listeners`). All are cut, so
+that the lab's probe sees what the loggers see."""
 
 
 class PartitionBroker(Fault):

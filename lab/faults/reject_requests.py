@@ -1,7 +1,7 @@
 """Defines a fault of the shipper test that makes its HTTP servers reject what one node sends.
 
-The fault only creates an empty file. The servers (`lab.logs.destinations.receiver`) look for such
-files 20 times a second, and do the rejecting.
+The fault only creates an empty file. The servers (`lab.deployments.destinations.receiver`) look for
+such files 20 times a second, and do the rejecting.
 """
 
 from typing import Literal

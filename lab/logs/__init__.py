@@ -1,4 +1,4 @@
-"""Reads a log shipper's chart, manifests or config, installs it, and counts the lines that arrive.
+"""Runs the log shippers that come with the lab, and counts the lines that arrive.
 
-Both the cascade's experiments and the shipper tests of `lab.shippers` build on this package.
+A user's own chart, manifests or config is the job of `lab.deployments`.
 """

@@ -1,9 +1,4 @@
-"""Finds the shippers' containers in pods, reads their logs, and explains why one does not start.
-
-A *stock* shipper comes with the lab, and runs in the app's pods or in the lab's DaemonSet. A
-*deployment* is a user's shipper with pods of its own, whose logs may contain secrets; it is not
-the Kubernetes kind of that name.
-"""
+"""Finds the shippers' containers in pods, reads their logs, and explains why one does not start."""
 
 import re
 from collections.abc import Iterable, Iterator
@@ -13,14 +8,12 @@ from urllib.parse import urlencode
 from lab.adapters.kube import NAME_LABEL, NAMESPACE, NAMESPACES, Kube, Object
 from lab.core.errors import LabError, Refused
 from lab.core.screen import shorten_middle
-from lab.logs.deployment import OWNER_LABEL, Deployment
 from lab.logs.objects import COLLECTOR_NAME, SHIPPER_NAME_VARIABLE
 from lab.logs.table import DEFAULT_SHIPPER
 
 SHIPPER_POD_SELECTOR = f"{NAME_LABEL} in (app,{COLLECTOR_NAME})"
 """This label selector matches all pods that can have a shipper."""
 LOG_TAIL_LINES = 12
-_ALL_NAMESPACES = ""
 _LOG_INDENT = " " * 11  # This sets a log off from the error message that quotes it.
 _LINE_CHARS_MAX = 500
 _SECRET_LINES_MAX = 100
@@ -31,15 +24,6 @@ _IMAGE_IS_MISSING = re.compile(
     re.IGNORECASE,
 )
 """A retry cannot cure these errors, such as "ErrImagePull: ... manifest unknown"."""
-_PERMANENT_WAITING_REASONS = (
-    "CreateContainerConfigError",
-    "ErrImageNeverPull",
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "InvalidImageName",
-)
-"""Waiting does not help with these reasons: a deployment's Secrets exist before its pods, and its
-nodes cannot reach a registry."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +64,7 @@ def shipper_containers(pods: Iterable[Object]) -> Iterator[ShipperContainer]:
                 node=pod["spec"].get("nodeName", ""),
                 id=status["containerID"].rpartition("//")[2] if is_running else None,
                 restarts=status.get("restartCount", 0),
-                last_exit=_last_exit(status),
+                last_exit=last_exit_of(status),
                 waiting=status["state"].get("waiting") or {},
             )
 
@@ -115,87 +99,13 @@ def refuse_crashing_shipper(pods: Iterable[Object]) -> None:
                 raise Refused(tried, cause, advice)
 
         if container.is_down_after_restart:
-            ending = _describe_exit(container.last_exit, container.last_exit.get("message", ""))
+            ending = describe_exit(container.last_exit, container.last_exit.get("message", ""))
             raise Refused(tried, f"it {ending}", "correct its config or command, and run again")
-
-
-def deployed_pods(kube: Kube) -> list[Object]:
-    """Return the pods of all installed deployments."""
-    return kube.pods(OWNER_LABEL, namespace=_ALL_NAMESPACES)
-
-
-def pods_of(kube: Kube, deployment: Deployment) -> list[Object]:
-    """Return the pods that have the shipper of a deployment."""
-    workload = deployment.workload
-    selector = ",".join(f"{key}={value}" for key, value in workload.selector.items())
-    return kube.pods(selector, namespace=workload.namespace)
-
-
-def refuse_crashing_deployment(kube: Kube, deployment: Deployment) -> None:
-    """Check that no container in the shipper's pods keeps crashing or can never be created.
-
-    Raises:
-        Refused: a container does not start; the message has the end of its log, without secrets.
-    """
-    for pod in pods_of(kube, deployment):
-        for key in ("initContainerStatuses", "containerStatuses"):
-            for status in pod.get("status", {}).get(key, ()):
-                _refuse_crashing_container(kube, deployment, pod, status)
-
-
-def _refuse_crashing_container(
-    kube: Kube, deployment: Deployment, pod: Object, status: Object
-) -> None:
-    tried = f"start the shipper {deployment.name}"
-    name = status["name"]
-
-    waiting = status["state"].get("waiting", {})
-    if waiting.get("reason") in _PERMANENT_WAITING_REASONS:
-        message = deployment.redact_log(waiting.get("message", ""))
-        cause = f"the container {name} has {waiting['reason']}: {message}"
-        advice = "correct its image or its references, and run again"
-        raise Refused(tried, cause, advice)
-
-    if not _has_crashed_after_restart(status):
-        return
-
-    last_exit = _last_exit(status)
-    log = _request_log(kube, pod["metadata"]["namespace"], pod["metadata"]["name"], name)
-    log = deployment.redact_log(log or last_exit.get("message", ""))
-    cause = f"the container {name} {_describe_exit(last_exit, log)}"
-    if last_exit.get("reason") == "OOMKilled":
-        raise Refused(tried, cause, "raise its memory limit, and run again")
-    raise Refused(tried, cause, "correct its config or command, and run again")
-
-
-def _has_crashed_after_restart(status: Object) -> bool:
-    last_exit = _last_exit(status)
-    was_restarted = bool(status.get("restartCount"))
-    has_exited = bool(last_exit) and "running" not in status["state"]
-    is_finished_init_container = status.get("ready") and not last_exit.get("exitCode")
-    return was_restarted and has_exited and not is_finished_init_container
-
-
-def quoted_deployment_log(kube: Kube, deployment: Deployment) -> str:
-    """Return the end of the first readable log of a deployment, indented and without secrets."""
-    workload = deployment.workload
-    for pod in pods_of(kube, deployment):
-        log = _request_log(kube, workload.namespace, pod["metadata"]["name"], workload.container)
-        if log:
-            return quoted_log(deployment.redact_log(log))
-    return quoted_log("")
-
-
-def pod_log_tail(kube: Kube, deployment: Deployment, pod: str) -> str:
-    """Return the end of the shipper's log in one pod without secrets, or "" if it is unreadable."""
-    workload = deployment.workload
-    log = _request_log(kube, workload.namespace, pod, workload.container) or ""
-    return "\n".join(_last_lines(deployment.redact_log(log)))
 
 
 def stock_shipper_log(kube: Kube, container: ShipperContainer) -> str:
     """Return the end of a stock shipper's log, or else the command that prints it."""
-    log = _request_log(kube, NAMESPACE, container.pod, container.name)
+    log = request_log(kube, NAMESPACE, container.pod, container.name)
     if log is not None:
         return log
 
@@ -205,27 +115,31 @@ def stock_shipper_log(kube: Kube, container: ShipperContainer) -> str:
 
 def quoted_log(log: str) -> str:
     """Return the last lines of a log, shortened and indented for an error message."""
-    lines = _last_lines(log) or ["(nothing)"]
+    lines = last_lines(log) or ["(nothing)"]
     return "\n".join(_LOG_INDENT + line for line in lines)
 
 
-def _last_lines(log: str) -> list[str]:
+def last_lines(log: str) -> list[str]:
+    """Return the last lines of a log, each shortened."""
     lines = log.strip().splitlines()[-LOG_TAIL_LINES:]
     return [shorten_middle(line, _LINE_CHARS_MAX) for line in lines]
 
 
-def _last_exit(status: Object) -> Object:
+def last_exit_of(status: Object) -> Object:
+    """Return the state `terminated` of a container's latest exit, or {}."""
     return status["state"].get("terminated") or status.get("lastState", {}).get("terminated") or {}
 
 
-def _describe_exit(last_exit: Object, log: str) -> str:
+def describe_exit(last_exit: Object, log: str) -> str:
+    """Return a clause with the exit code and the end of the log."""
     return (
         f"exited with code {last_exit.get('exitCode')} ({last_exit.get('reason')}); "
         f"its log ends with:\n{quoted_log(log)}"
     )
 
 
-def _request_log(kube: Kube, namespace: str, pod: str, container: str) -> str | None:
+def request_log(kube: Kube, namespace: str, pod: str, container: str) -> str | None:
+    """Return the end of a container's log, or None if it cannot be read."""
     # Read more lines than are shown, so that a secret of several lines is whole and is redacted.
     query = urlencode({"container": container, "tailLines": LOG_TAIL_LINES + _SECRET_LINES_MAX})
     try:

@@ -10,8 +10,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from math import inf, log, sqrt
 
-from lab.logs.deployment import RateLimit
-
 STANDARD_DEVIATIONS = 4
 """Missing lines beyond this are a loss. A random sampler exceeds it in one of 30,000 counts."""
 LONG_GAP_CHANCE = 1e-6
@@ -96,6 +94,14 @@ def sampler_baseline(written: int, gaps: Sequence[int]) -> Baseline:
             return baseline
         short_gaps = [gap for gap in short_gaps if gap <= lines_max]
     return Baseline()
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class RateLimit:
+    """Describes a filter that drops the lines above an average rate, measured over `window_s`."""
+
+    lines_per_s: float
+    window_s: float
 
 
 def rate_limited(

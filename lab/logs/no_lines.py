@@ -1,23 +1,18 @@
-"""Explains why no line of a shipper has arrived, which ends an experiment or a shipper test.
+"""Explains why no line of a shipper has arrived, which ends an experiment.
 
-The error shows the best clue that the lab has: a record without the lab's ids, the server's first
-rejection, or the end of the shipper's log. In the messages, the *writers* are the pods that write
-the test's lines, and the *plan* is what `--dry-run` prints.
+The error shows a record without the lab's ids if there is one, or else the end of the shipper's
+log.
 """
 
 from lab.adapters.kube import Kube
 from lab.core.errors import Aborted
-from lab.logs import writer_pods
 from lab.logs.arrivals import LineArrivals
 from lab.logs.containers import (
     SHIPPER_POD_SELECTOR,
-    quoted_deployment_log,
     quoted_log,
     shipper_containers,
     stock_shipper_log,
 )
-from lab.logs.deployment import OTHER_PROGRAM, Deployment
-from lab.logs.destinations.receiver.observations import REJECTION_CHARACTERS_MAX
 from lab.logs.table import Shipper
 
 FIRST_LINE_TIMEOUT_S = 100.0
@@ -31,7 +26,7 @@ def nothing_shipped_error(
     """Return the error for one of the lab's own shippers from which no line has arrived."""
     if arrivals.unreadable:
         sample = repr(arrivals.unreadable)[2:-1]  # Leave out the b and the quotes.
-        return _unreadable_error(shipper.name, sample)
+        return unreadable_error(shipper.name, sample)
 
     log = ""
     for container in shipper_containers(kube.pods(SHIPPER_POD_SELECTOR)):
@@ -48,68 +43,8 @@ def nothing_shipped_error(
     )
 
 
-def nothing_delivered_error(
-    kube: Kube, deployment: Deployment, arrivals: LineArrivals, waited_s: float
-) -> Aborted:
-    """Return the error for a user's shipper from which no line has arrived, without secrets."""
-    rejection = arrivals.first_rejection
-    unreadable_bytes = arrivals.unreadable
-
-    # Records without ids prove nothing if the app's lines may have been filtered out or rejected.
-    if unreadable_bytes and not deployment.filters and not rejection:
-        sample = _printable(deployment, unreadable_bytes.decode(errors="replace"), is_cut=True)
-        return _unreadable_error(deployment.name, sample)
-
-    servers = [output.title for output in deployment.outputs if output.addresses]
-    destinations = ", ".join([*deployment.topics, *servers])
-    summary = "; ".join(
-        [f"none arrived in {destinations} within {waited_s:.0f} s", *deployment.filters]
-    )
-    log = f"its log ends with:\n{quoted_deployment_log(kube, deployment)}"
-    tried = f"get log lines from the shipper {deployment.name}"
-    advice = _advice_for_silent_deployment(deployment)
-    if not rejection:
-        return Aborted(tried, f"{summary}; {log}", advice)
-
-    is_cut = len(rejection) >= REJECTION_CHARACTERS_MAX
-    answer = quoted_log(_printable(deployment, rejection, is_cut=is_cut))
-    return Aborted(
-        tried,
-        f"{summary}; the server's first rejection was:\n{answer}\n{log}",
-        f"remove the cause of this rejection; if that does not help, {advice}",
-    )
-
-
-def _advice_for_silent_deployment(deployment: Deployment) -> str:
-    if deployment.needed_options:
-        options = " ".join(deployment.needed_options)
-        return f"add {options}, without which its config drops the writers"
-
-    advice = (
-        "check that it reads and keeps the logs of the pods app-*, "
-        f"which a shipper test adapts with {writer_pods.OPTIONS}"
-    )
-    if deployment.topics:
-        advice += (
-            ", and that its client supports Kafka 4 "
-            "(Filebeat before 9 needs `version: 2.1.0`; SCRAM needs librdkafka 2.6.1 or later)"
-        )
-    if deployment.program == OTHER_PROGRAM:
-        advice += ", and that it sends to the address in the plan, which --destination changes"
-    return advice
-
-
-def _printable(deployment: Deployment, text: str, *, is_cut: bool) -> str:
-    """Return the text without secrets, and with its control characters escaped."""
-    text = deployment.redact_log(text)
-    if is_cut:
-        # A cut text may end in a part of a secret, which `redact` would miss.
-        longest_secret = max(map(len, deployment.secrets), default=0)
-        text = text[: max(0, len(text) - longest_secret)]
-    return text.encode("unicode_escape").decode()
-
-
-def _unreadable_error(shipper: str, sample: str) -> Aborted:
+def unreadable_error(shipper: str, sample: str) -> Aborted:
+    """Return the error for a shipper whose records, such as `sample`, lack the lab's ids."""
     return Aborted(
         f"count the lines of the shipper {shipper}",
         "its records do not have the text line:POD:NUMBER: of the app's lines; "

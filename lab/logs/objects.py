@@ -12,9 +12,11 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.deployment import Object
-from lab.logs.pod_specs import DAEMON_SET_RESOURCES, container_env, daemon_set_spec
+from lab.logs.pod_specs import DAEMON_SET_RESOURCES, Object, container_env, daemon_set_spec
 from lab.logs.table import TOPIC, Shipper
+
+OWNER_LABEL = "cascade-lab/shipper"
+"""All objects and pods of a user's deployment have this label, with its name."""
 
 SHIPPER_NAME_VARIABLE = "LAB_SHIPPER"
 """Every container of a shipper has this variable, with the shipper's name."""

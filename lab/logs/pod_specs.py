@@ -4,8 +4,9 @@ The lab builds such pods for the shippers that come with it, and for a user's ba
 """
 
 from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
 
-from lab.logs.deployment import Object
+Object = dict[str, Any]
 
 DAEMON_SET_RESOURCES = {"requests": {"cpu": "35m", "memory": "64Mi"}, "limits": {"memory": "512Mi"}}
 """A shipper in a DaemonSet requests as much CPU as seven sidecars, which request 5m each."""

@@ -29,8 +29,8 @@ class Shipper:
         per_node: whether the shipper runs once on each node and reads the pods' stdout, instead of
             as a sidecar that reads a file.
         service: the systemd unit, if the shipper runs on the node itself and not in a pod.
-        deployed: whether the shipper is installed from its own objects (`lab.logs.install`), which
-            then also name its image and topics.
+        deployed: whether the shipper is installed from its own objects (`lab.deployments.install`),
+            which then also name its image and topics.
     """
 
     name: str
@@ -105,6 +105,15 @@ STOCK_SHIPPERS = (
 """These are templates for `_entries_of`, so `config` is only a file name in the shipper's folder.
 rsyslog's config is in its image, and the others have a lossless config beside the default one.
 """
+
+LINE_AGE_S_BY_CONFIG = {
+    "manifests/shippers/fluent-bit/default.yaml": 300.0,
+    "manifests/shippers/otel-collector/default.yaml": 300.0,
+    "manifests/shippers/syslog-ng/default.conf": 300.0,
+    "manifests/shippers/syslog-ng/lossless.conf": 300.0,
+}
+"""These stock configs drop a line that they cannot deliver within this time. The others retry for
+ever. A test compares the figures with the configs."""
 
 
 def _entries_of(stock: Shipper) -> Iterator[Shipper]:

@@ -7,7 +7,7 @@ its next flush, or yet to find the log file. The wait covers what the shipper's 
 import math
 from dataclasses import dataclass
 
-from lab.logs.deployment import Deployment
+from lab.deployments.deployment import Deployment
 from lab.shippers.scenarios.scenario import Scenario
 from lab.shippers.scenarios.steps.restarts import KillShipperStep, UpdateShipper
 

@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from lab.core.formatting import join_with_and
+from lab.deployments.deployment import EVERY_LINE, Output
+from lab.deployments.destinations.destination import Destination
 from lab.logs.arrivals import LineArrivals
-from lab.logs.deployment import EVERY_LINE, Output
-from lab.logs.destinations.destination import Destination
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 
 FOREIGN_DUPLICATES_MIN = 3

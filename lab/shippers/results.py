@@ -80,7 +80,7 @@ class PlannedAdvice(_Stored):
 
 
 class PlannedShipper(_Stored):
-    """Describes a deployment without its secrets. See also `lab.logs.deployment.Deployment`.
+    """Describes a deployment without its secrets. See also `lab.deployments.deployment.Deployment`.
 
     Args:
         source: the input as the user named it.

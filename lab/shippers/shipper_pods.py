@@ -3,7 +3,8 @@
 from dataclasses import dataclass
 
 from lab.adapters.kube import Object
-from lab.logs.deployment import OWNER_LABEL, Deployment
+from lab.deployments.deployment import Deployment
+from lab.logs.objects import OWNER_LABEL
 
 DEFAULT_GRACE_S = 30
 

@@ -14,16 +14,18 @@ from itertools import chain
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.kube import NAMESPACES, Kube, Object
+from lab.backends.kind import host_paths
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, LabError, Unavailable
 from lab.core.polling import poll
+from lab.deployments.deployment import Deployment
+from lab.deployments.destinations.destination import Destination
+from lab.deployments.no_lines import nothing_delivered_error
+from lab.deployments.pods import pod_log_tail
+from lab.deployments.writer_pods import CONTAINER_NAME, LAB_NAMESPACE, WriterPods
 from lab.faults.line_writers import ORDERS_FOLDER
-from lab.logs import containers, host_paths
-from lab.logs.deployment import OWNER_LABEL, Deployment
-from lab.logs.destinations.destination import Destination
-from lab.logs.no_lines import nothing_delivered_error
+from lab.logs.objects import OWNER_LABEL
 from lab.logs.tally import parse_tallies
-from lab.logs.writer_pods import CONTAINER_NAME, LAB_NAMESPACE, WriterPods
 from lab.shippers.metrics import metrics_path, parse_metrics
 from lab.shippers.output_arrivals import arrivals_by_shipper
 from lab.shippers.shipper_pods import ShipperPod, pods_of
@@ -267,7 +269,7 @@ class Testbed:
 
     def log_tail(self, name: str, pod: ShipperPod) -> str:
         """Return the end of the log of a shipper's pod, without secrets."""
-        return containers.pod_log_tail(self._kube, self.deployments[name], pod.name)
+        return pod_log_tail(self._kube, self.deployments[name], pod.name)
 
     def nothing_delivered_error(self, name: str, waited_s: float) -> Aborted:
         """Return the error for a shipper from which no line has arrived, with its likely cause."""

@@ -7,9 +7,9 @@ its node: the pod reads what to write from one folder, and counts its lines in a
 from importlib import resources
 
 from lab.adapters.kube import Object
+from lab.deployments.writer_pods import CONTAINER_NAME, OWNER_KIND, WORKLOAD_NAME, WriterPods
 from lab.faults.line_writers import ORDERS_FOLDER, WRITER_LABEL, WRITER_NAME
 from lab.logs.table import DEFAULT_SHIPPER, SHIPPERS
-from lab.logs.writer_pods import CONTAINER_NAME, OWNER_KIND, WORKLOAD_NAME, WriterPods
 
 _TALLY_FOLDER = "/var/lib/cascade-lab/tally"
 _SCRIPT_FOLDER = "/etc/line-writer"

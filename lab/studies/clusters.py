@@ -18,6 +18,7 @@ from lab.images.table import IMAGES, image_of_part
 from lab.live.console import LabConsole
 from lab.platform import components
 from lab.platform.overlays import Overlay
+from lab.studies.own_shipper import prepare_own_shipper
 
 
 @dataclass
@@ -29,7 +30,8 @@ class OnKind:
     has_caps = True
 
     def print_plan(self, experiments: Sequence[Experiment], _runs_max: int) -> None:
-        dry_run.print_plan(experiments[0], self.console)
+        own_shipper = prepare_own_shipper(experiments[0], self.console, dry_run=True)
+        dry_run.print_plan(experiments[0], self.console, own_shipper)
 
     def prepare(self, experiments: Sequence[Experiment], _runs_max: int) -> None:
         local_lab.ensure_can_build(self.console)
@@ -43,6 +45,7 @@ class OnKind:
             folder,
             command,
             self.console,
+            own_shipper=prepare_own_shipper(experiment, self.console),
             sizing_to_follow=sizing,
             arms=self.all_experiments,
         )
@@ -74,7 +77,8 @@ class OnExistingCluster:
     ) -> None:
         assert self.installed is not None, "`prepare` must be called first"
         command += f" {self.installed.context.options}"
-        existing_runner.run(self.installed, experiment, folder, command, self.console)
+        own_shipper = prepare_own_shipper(experiment, self.console)
+        existing_runner.run(self.installed, experiment, folder, command, self.console, own_shipper)
 
     def image_digests(self, experiments: Iterable[Experiment]) -> dict[str, str]:
         """Return the IDs of the local images, and of their copies in the cluster's registry."""

@@ -28,6 +28,7 @@ from lab.runner.folder import EXPERIMENT_FILE, INPUTS_FILE, choose_folder
 from lab.studies.attempts import completed_verdict
 from lab.studies.duration import describe_minutes
 from lab.studies.fix import FixTest
+from lab.studies.own_shipper import prepare_own_shipper
 
 RUNS_FOLDER = Path("runs")
 
@@ -60,7 +61,10 @@ def run_or_reuse_control(
         f"run of {fix.unfixed.name} from the last hour to compare with, "
         "so it first runs without the fix."
     )
-    run = dispatch.run_experiment(fix.unfixed, "kind", None, command, console, has_next_run=True)
+    own_shipper = prepare_own_shipper(fix.unfixed, console)
+    run = dispatch.run_experiment(
+        fix.unfixed, "kind", None, command, console, own_shipper=own_shipper, has_next_run=True
+    )
     console.text(f"Without the fix, the verdict is {run.verdict.verdict}: {run.folder}")
     return run
 

@@ -37,9 +37,9 @@ def deployment_digests(experiments: Iterable[Experiment], progress: Progress) ->
     if not distinct_sources:
         return {}
 
-    # A simulated study needs neither of these modules.
+    # Only a study with the user's deployment needs these modules.
+    from lab.deployments.load import load_deployment  # noqa: PLC0415
     from lab.images.tools import ensure_helm, ensure_kubectl  # noqa: PLC0415
-    from lab.logs.load import load_deployment  # noqa: PLC0415
 
     # Variants that differ only in another field, such as the chart's version, share a name.
     digests_by_name: dict[str, list[str]] = {}

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from lab.backends.dispatch import refuse_unsupported
 from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
@@ -33,6 +32,7 @@ from lab.report.runbooks import (
 )
 from lab.studies.attempts import attempt_folders, completed_verdict, report_href
 from lab.studies.experiment_loader import ExperimentLoader
+from lab.studies.own_shipper import refuse_unrunnable
 from lab.studies.study import Study
 from lab.studies.sweep.plan import StudyPlan, as_arm_name, parse_variants
 
@@ -157,7 +157,7 @@ def plan_comparison(
     experiments = {variant: loader.load(variant.settings) for variant in variants}
 
     for loaded in experiments.values():
-        refuse_unsupported(loaded, "kind")
+        refuse_unrunnable(loaded, "kind")
         if loaded.hold:
             cause = "each run would wait for you to end it"
             raise Refused(f"compare runbooks in {experiment}", cause, "add --set hold=false")

@@ -25,6 +25,7 @@ from lab.report.fix_effect import conclusion_lines
 from lab.studies.control import extend_to_outlast, find_control, run_in_full, run_or_reuse_control
 from lab.studies.duration import describe_run_duration
 from lab.studies.fix import FixTest
+from lab.studies.own_shipper import prepare_own_shipper, refuse_unrunnable
 from lab.studies.shared_caps import inherit_sizing
 
 if TYPE_CHECKING:
@@ -85,7 +86,7 @@ class RunRequest:
         else:
             fix = None
             experiment = load_experiment(source, settings)
-        dispatch.refuse_unsupported(experiment, world, existing_cluster=target is not None)
+        refuse_unrunnable(experiment, world, existing_cluster=target is not None)
 
         runs_on = RunsOn.EXISTING_CLUSTER if target else RunsOn.KIND
         if world == "sim":
@@ -139,14 +140,18 @@ class RunRequest:
             console.text(*self.fix.describe_changes())
             if not self.target:
                 console.text(_describe_planned_control(self.fix, out))
-        dispatch.print_plan(self.experiment, console, self.target)
+        own_shipper = prepare_own_shipper(self.experiment, console, dry_run=True)
+        dispatch.print_plan(self.experiment, console, self.target, own_shipper)
 
     def _run(self, experiment: Experiment, out: Path | None, console: LabConsole) -> JudgedRun:
         if self.runs_on is not RunsOn.SIMULATOR:
             console.text(describe_run_duration(experiment, on_kind=self.runs_on is RunsOn.KIND))
 
         world = "sim" if self.runs_on is RunsOn.SIMULATOR else "kind"  # "kind" means containers.
-        return dispatch.run_experiment(experiment, world, out, self.command, console, self.target)
+        own_shipper = prepare_own_shipper(experiment, console)
+        return dispatch.run_experiment(
+            experiment, world, out, self.command, console, self.target, own_shipper=own_shipper
+        )
 
     def _test_fix_on_kind(self, fix: FixTest, out: Path | None, console: LabConsole) -> JudgedRun:
         control = run_or_reuse_control(fix, out, self.control_command, console)
@@ -154,8 +159,15 @@ class RunRequest:
         # The nodes' CPU limits are derived from the control, and the run lasts at least as long.
         sizing = inherit_sizing([control.folder], fix.fixed, keep_caps=fix.keeps_caps)
         experiment = extend_to_outlast(fix.fixed, [control.folder])
+        own_shipper = prepare_own_shipper(experiment, console)
         run = dispatch.run_experiment(
-            experiment, "kind", out, self.command, console, sizing_to_follow=sizing
+            experiment,
+            "kind",
+            out,
+            self.command,
+            console,
+            own_shipper=own_shipper,
+            sizing_to_follow=sizing,
         )
 
         run.add_fix_effect(fix.effect_on_kind(run, control))

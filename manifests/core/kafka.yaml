@@ -84,7 +84,7 @@ spec:
         - name: config
           configMap:
             name: kafka-config
-        # This Secret exists only while a shipper's deployment is installed, and adds its listeners (lab/logs/destinations/kafka).
+        # This Secret exists only while a shipper's deployment is installed, and adds its listeners (lab/deployments/destinations/kafka).
         - name: listeners
           secret:
             secretName: kafka-listeners

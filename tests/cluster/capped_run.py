@@ -21,5 +21,6 @@ if __name__ == "__main__":
         Path(sys.argv[-1]),
         "capped_run.py",
         terminal(),
+        own_shipper=None,
         sizing_to_follow=SizingRecord(caps=CAPS),
     )

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from lab.deployments.destinations.http_servers.plan import POD_NAME, Layout
 from lab.images.shippers import ensure_shipper_images
-from lab.logs.destinations.http_servers.plan import POD_NAME, Layout
 from lab.logs.table import SHIPPERS
 from lab.shippers.scorecard.history import read_shipper_test
 from tests.cluster.command import LAB, docker, wait_for

@@ -3,9 +3,9 @@
 from pathlib import Path
 
 from lab.adapters.kubeconfig import kubectl
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.inputs.detect import read_input
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.inputs.sources.detect import read_input
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import render_with
 from lab.shippers.fixes.charts.values import edit_chart
 from lab.shippers.fixes.config import read_config

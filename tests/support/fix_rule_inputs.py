@@ -5,9 +5,9 @@ from pathlib import Path
 
 import yaml
 
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import Draft
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.detect import read_input
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.edits import CHOICES, edits_of
 from lab.shippers.fixes.objects import apply_edits

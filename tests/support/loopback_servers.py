@@ -16,15 +16,15 @@ import urllib3
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
+from lab.backends.kind.installation import wait_for_no_problem
 from lab.core.paths import cache
+from lab.deployments.deployment import BrokerCertificate, Deployment, Output, ShipperWorkload
+from lab.deployments.destinations import receiver
+from lab.deployments.destinations.http_servers import pod
+from lab.deployments.destinations.http_servers.destination import HttpDestination, proxy_path
+from lab.deployments.destinations.http_servers.plan import Layout, ServerPlan, plan_servers
+from lab.deployments.inputs.adaptation import certificate_authority
 from lab.images import golang, versions
-from lab.logs.deployment import BrokerCertificate, Deployment, Output, ShipperWorkload
-from lab.logs.destinations import receiver
-from lab.logs.destinations.http_servers import pod
-from lab.logs.destinations.http_servers.destination import HttpDestination, proxy_path
-from lab.logs.destinations.http_servers.plan import Layout, ServerPlan, plan_servers
-from lab.logs.destinations.installer import wait_for_no_problem
-from lab.logs.inputs import certificate_authority
 from tests.support.fakes import FakeCluster
 from tests.support.programs import require
 

@@ -9,8 +9,8 @@ import textwrap
 import pytest
 
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.load import load_deployment
+from lab.deployments.load import load_deployment
+from lab.experiments.shipper import ShipperInput
 
 PASSWORD = "planted-Pa55word"
 HELM = shutil.which("helm")

@@ -5,8 +5,8 @@ import subprocess
 from pathlib import Path
 
 from lab.adapters.kubeconfig import kubectl
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import read_input
+from lab.deployments.inputs.sources.detect import read_input
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.patches.patch import make_patch
 from tests.support.shipper_inputs import HELM

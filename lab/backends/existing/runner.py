@@ -11,6 +11,7 @@ from lab.adapters.clock import SystemClock
 from lab.backends import judging, provenance
 from lab.backends.existing.world import ExistingWorld
 from lab.backends.kind.runner import judge_outcome
+from lab.backends.own_shipper import OwnShipper
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core import paths
 from lab.experiments.experiment import Experiment
@@ -27,6 +28,7 @@ def run(
     out: Path | None,
     command: str,
     console: LabConsole,
+    own_shipper: OwnShipper | None,
 ) -> judging.JudgedRun:
     """Run the experiment, judge it and write the report, like `lab.backends.kind.runner.run`.
 
@@ -41,7 +43,7 @@ def run(
     git = provenance.git_state()
     request = ExperimentRequest(experiment, command=command, git=git, out=out, state=cluster.state)
 
-    world = ExistingWorld(console, experiment, cluster)
+    world = ExistingWorld(console, experiment, cluster, own_shipper)
     with closing(world), live_view(console.rich) as view:
         context = RunContext(world, clock, console, watchdog, view.observers, view)
         outcome = run_experiment(request, context)

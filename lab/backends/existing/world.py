@@ -17,6 +17,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters.coordinator import start_with_heartbeat
 from lab.adapters.kube import Object, label_selector
 from lab.backends import observation, time_lapse
+from lab.backends.own_shipper import OwnShipper
 from lab.backends.service_logs import save_service_logs
 from lab.clusters.existing.cluster import ExistingCluster
 from lab.core.errors import LabError
@@ -45,11 +46,16 @@ class ExistingWorld:
     sizing = None
 
     def __init__(
-        self, progress: Progress, experiment: Experiment, cluster: ExistingCluster
+        self,
+        progress: Progress,
+        experiment: Experiment,
+        cluster: ExistingCluster,
+        own_shipper: OwnShipper | None = None,
     ) -> None:
         self.cluster = cluster
         self._progress = progress
         self._experiment = experiment
+        self._own_shipper = own_shipper
         self._kube = cluster.kube()
         self._probe_context: ProbeContext | None = None  # `reset` sets it once the pods run.
 
@@ -130,7 +136,9 @@ class ExistingWorld:
                 "registry": cluster.installation.registry,
                 "workload": experiment.workload.model_dump(),
             },
-            "real_time_differences": time_lapse.real_time_differences(experiment, None),
+            "real_time_differences": time_lapse.real_time_differences(
+                experiment, self._own_shipper
+            ),
             "fidelity": fidelity.notes_for_existing_cluster(experiment, len(cluster.app_nodes)),
         }
 

@@ -15,7 +15,7 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
-from lab.backends.shipper_input import deployment_of, shipper_plan_lines
+from lab.backends.own_shipper import OwnShipper
 from lab.clusters.kind import config
 from lab.core import paths, screen
 from lab.core.errors import LabError
@@ -58,9 +58,9 @@ class _OfflineTransport:
         pass
 
 
-def print_plan(experiment: Experiment, console: LabConsole) -> None:
+def print_plan(experiment: Experiment, console: LabConsole, own_shipper: OwnShipper | None) -> None:
     """Print the plan on one screen, or with `--verbose` also its commands, images and probes."""
-    lines = list(plan_lines(experiment))
+    lines = list(plan_lines(experiment, own_shipper))
     if console.verbose:
         console.line(*lines)
         return
@@ -75,7 +75,7 @@ def print_plan(experiment: Experiment, console: LabConsole) -> None:
     )
 
 
-def plan_lines(experiment: Experiment) -> Iterator[str]:
+def plan_lines(experiment: Experiment, own_shipper: OwnShipper | None = None) -> Iterator[str]:
     """Yield all lines of the plan, including the details."""
     cluster = _offline_cluster(experiment)
 
@@ -84,8 +84,9 @@ def plan_lines(experiment: Experiment) -> Iterator[str]:
         yield f"# {line}"
 
     yield from limit_plan_lines(experiment)
-    yield from shipper_plan_lines(experiment)
-    for sentence in time_lapse.real_time_differences(experiment, deployment_of(experiment)):
+    if own_shipper:
+        yield from own_shipper.plan_lines
+    for sentence in time_lapse.real_time_differences(experiment, own_shipper):
         yield f"warning: {sentence}"
     if needs_calibration(experiment):
         yield (

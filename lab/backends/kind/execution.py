@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from contextlib import nullcontext, suppress
 
 from lab.adapters.clock import SystemClock
-from lab.backends.kind import deployments, prepare
+from lab.backends.kind import prepare, removal
 from lab.backends.kind.release import ClusterRelease
 from lab.backends.kind.world import KindWorld
 from lab.clusters.kind.cluster import KindCluster
@@ -73,7 +73,7 @@ def _remove_users_objects(console: LabConsole, cluster: KindCluster) -> None:
         with suppress(Refused), run_lock(paths.LOCK, SystemClock()):
             # Otherwise `lab heal` removes the objects, once it has healed the faults.
             if not _has_open_faults():
-                deployments.uninstall_after_run(console, cluster)
+                removal.uninstall_after_run(console, cluster)
     except LabError as error:
         problem = error.cause or error.tried
         console.text(f"your shipper or component is not removed: {problem}; try: lab heal")

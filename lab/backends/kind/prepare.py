@@ -14,7 +14,8 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.consul import ConsulClient
-from lab.backends.kind import deployments, load_start
+from lab.backends.kind import installation, load_start, removal
+from lab.backends.own_shipper import PreparedDeployment
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup, remove_group
@@ -29,7 +30,6 @@ from lab.images.build import build_missing, part_names_on_request, parts_on_requ
 from lab.images.containers import image_id
 from lab.images.schedule import missing_parts
 from lab.images.table import image_of_part
-from lab.logs.deployment import Deployment
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 from lab.platform import components, evictions, overlay_objects, reset
 from lab.platform import neighbour as neighbour_platform
@@ -154,7 +154,7 @@ class Preparation:
     experiment: Experiment
     overlay: Overlay
     neighbours: Sequence[KindCluster] = ()
-    deployment: Deployment | None = None
+    deployment: PreparedDeployment | None = None
     load: LocalLoadGenerator | None = None
 
 
@@ -205,7 +205,7 @@ def _recreate_if_damaged(run: Preparation) -> None:
 
 
 def _uninstall_leftovers(run: Preparation) -> None:
-    deployments.uninstall(run.progress, run.cluster)
+    removal.uninstall(run.progress, run.cluster)
 
 
 def _create_neighbours(run: Preparation) -> None:
@@ -265,13 +265,14 @@ def _start_pods(run: Preparation) -> None:
 
 
 def _start_pods_with_own_shipper(run: Preparation) -> None:
-    # A `workload.shipper_config` has no deployment. For it, `install` only blocks the egress.
-    deployed = [run.deployment] if run.deployment else []
-    if deployed:
-        if _may_have_pods(run.cluster):
-            _remove_workload(run)
-        deployments.load_images(run.progress, run.cluster, deployed)
-    deployments.install(run.progress, run.cluster, deployed, partial(_start_pods, run))
+    if run.deployment is None:  # The user's config or image runs in the lab's own pods.
+        installation.begin(run.progress, run.cluster, names=[])
+        _start_pods(run)
+        return
+
+    if _may_have_pods(run.cluster):
+        _remove_workload(run)
+    run.deployment.install(run.progress, run.cluster, partial(_start_pods, run))
 
 
 def _start_neighbours(run: Preparation) -> None:

@@ -8,18 +8,17 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.adapters.clock import SystemClock
-from lab.backends import judging, provenance, shipper_input, time_lapse
+from lab.backends import judging, provenance, time_lapse
 from lab.backends.kind import calibration, execution, local_lab
 from lab.backends.kind.release import ClusterRelease
 from lab.backends.kind.world import KindWorld
+from lab.backends.own_shipper import OwnShipper
 from lab.checkers.doubts.table import DOUBTS
 from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
 from lab.experiments.real_time import with_real_time_command
 from lab.history.sizing import SizingRecord
 from lab.live.console import LabConsole
-from lab.logs.deployment import Deployment
-from lab.logs.plan import plan_lines
 from lab.runner.folder import choose_folder
 from lab.runner.life_cycle import RunOutcome
 from lab.runner.run import ExperimentRequest
@@ -27,12 +26,13 @@ from lab.sizing.calibration import discard_calibration
 from lab.sizing.corrections import Corrections
 
 
-def run(
+def run(  # noqa: PLR0913  # A single run and a study each have options of their own.
     experiment: Experiment,
     out: Path | None,
     command: str,
     console: LabConsole,
     *,
+    own_shipper: OwnShipper | None,
     sizing_to_follow: SizingRecord | None = None,
     arms: Sequence[Experiment] = (),
     has_next_run: bool = False,
@@ -44,6 +44,7 @@ def run(
         out: the run's folder, or None for `runs/UTC-name`.
         command: the command that repeats the run, for the history.
         console: shows the run.
+        own_shipper: the user's shipper, if the experiment has one.
         sizing_to_follow: the sizing of a run to compare with. It replaces the calibration.
         arms: the variants of the experiment, if the run belongs to a study.
         has_next_run: the command makes another run after this one.
@@ -51,20 +52,21 @@ def run(
     Raises:
         LabError: the run was refused, aborted or not healed.
     """
-    # Refuse a bad folder or shipper now, and not after minutes.
+    # Refuse a bad folder now, and not after minutes.
     choose_folder(experiment.name, out, Path("runs"), SystemClock())
-    deployment = _check_shipper(experiment, console)
+    if own_shipper and own_shipper.plan_lines:
+        console.text(*own_shipper.plan_lines)
 
     local_lab.ensure_engine_for(console, experiment)
     start = sizing_to_follow or calibration.starting_record(console, experiment, arms)
     corrected = Corrections(start.calibrated_values).apply(experiment)
 
-    differences = time_lapse.real_time_differences(corrected, deployment)
+    differences = time_lapse.real_time_differences(corrected, own_shipper)
     for sentence in with_real_time_command(differences, command, corrected.workload.backlog_s):
         console.text(f"warning: {sentence}")
 
     local_lab.ensure_cluster_for(console, corrected)
-    world = KindWorld(console, experiment, start=start, deployment=deployment)
+    world = KindWorld(console, experiment, start=start, own_shipper=own_shipper)
     request = ExperimentRequest(corrected, command=command, git=provenance.git_state(), out=out)
     with ClusterRelease(console, has_next_run=has_next_run or bool(arms)) as release:
         outcome = execution.execute(request, world, console, release, is_watched=True)
@@ -101,20 +103,6 @@ def _report_incomplete_run(folder: Path, console: LabConsole) -> None:
         console.text(f"the incomplete run is in {folder}, but cannot be judged: {problem}")
     else:
         console.text(f"report of the incomplete run: {folder / 'report.html'}")
-
-
-def _check_shipper(experiment: Experiment, console: LabConsole) -> Deployment | None:
-    """Show what the lab does with the user's shipper, and return its deployment if it has one."""
-    for sentence in shipper_input.config_warnings(experiment):
-        console.text(f"warning: {sentence}")
-
-    deployment = shipper_input.deployment_of(experiment, console)
-    if deployment is None:
-        return None
-
-    [checked], image_lines = shipper_input.with_checked_images([deployment])
-    console.text(*plan_lines(deployment), *image_lines)
-    return checked
 
 
 def _has_doubt_about_machine(verdict: Verdict) -> bool:

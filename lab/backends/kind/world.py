@@ -18,8 +18,8 @@ from lab.adapters.pool_stand_in import PoolStandIn
 from lab.backends import observation, time_lapse
 from lab.backends.kind import prepare
 from lab.backends.kind.machine import host_facts, machine_key
+from lab.backends.own_shipper import OwnShipper
 from lab.backends.service_logs import save_service_logs
-from lab.backends.shipper_input import deployment_facts
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
@@ -34,7 +34,6 @@ from lab.images import shippers, versions
 from lab.images.linked import linked_modules_of_image
 from lab.images.table import image_of_part
 from lab.live.console import LabConsole
-from lab.logs.deployment import Deployment
 from lab.logs.table import OWN_SHIPPER
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
@@ -74,7 +73,7 @@ class KindWorld:
         experiment: the experiment as the user wrote it, without the corrections for this machine.
         clusters: the main cluster and its possible neighbours, or None for those of this machine.
         start: the record from which the sizing starts, or None for an empty one.
-        deployment: the loaded `workload.deployment`, if the experiment has one.
+        own_shipper: the user's shipper, if the experiment has one.
     """
 
     def __init__(
@@ -83,12 +82,13 @@ class KindWorld:
         experiment: Experiment,
         clusters: Sequence[KindCluster] | None = None,
         start: SizingRecord | None = None,
-        deployment: Deployment | None = None,
+        own_shipper: OwnShipper | None = None,
     ) -> None:
         self._console = console
         self._requested = experiment
         self._start = start or SizingRecord()
-        self._deployment = deployment
+        self._own_shipper = own_shipper
+        self._deployment = own_shipper.deployment if own_shipper else None
         self._settings_after_reset: dict[str, Any] = {}
         self._load: LocalLoadGenerator | None = None
 
@@ -253,8 +253,8 @@ class KindWorld:
             "settings": settings,
         }
         if self._deployment:
-            facts["deployment"] = deployment_facts(self._deployment)
-        differences = time_lapse.real_time_differences(experiment, self._deployment)
+            facts["deployment"] = self._deployment.facts()
+        differences = time_lapse.real_time_differences(experiment, self._own_shipper)
         facts["real_time_differences"] = differences
         facts["fidelity"] = fidelity.notes_for_kind(experiment)
         return facts

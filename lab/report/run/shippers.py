@@ -11,10 +11,17 @@ from typing import Any
 from lab.checkers.shippers import ShipperResult
 from lab.core.formatting import NBSP, number, pluralize
 from lab.history.history import History
-from lab.logs.deployment import DEPLOYMENT_NOTE_HEADINGS
 from lab.logs.table import OWN_SHIPPER, SHIPPERS
 from lab.report.run.chain import TimeAxis
 from lab.report.run.state import RunState
+
+DEPLOYMENT_NOTE_HEADINGS = {
+    "substitutions": "The lab supplied or changed",
+    "left_out": "The lab left out",
+    "filters": "The config drops lines on purpose",
+    "warnings": "Warnings",
+}
+"""Pages list these fields of a deployment under these headings."""
 
 COLUMNS = (
     "Lost",

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from ruamel.yaml import YAML
 
-from lab.logs.deployment import Deployment
+from lab.deployments.deployment import Deployment
 from lab.shippers.results import PlannedFix
 
 PROGRAM = "syslog-ng"

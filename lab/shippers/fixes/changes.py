@@ -12,11 +12,11 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import is_plain_chart, read_input
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.overlay import overlaid
-from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.detect import is_plain_chart, read_input
+from lab.deployments.inputs.sources.overlay import overlaid
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.experiments.shipper import ShipperInput
 
 Changes = dict[Path, str]
 """This holds the new text of each changed or new file, before anything is written."""

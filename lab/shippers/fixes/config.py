@@ -8,18 +8,18 @@ patch is meant for the user's cluster, so the fixes look at the draft before tha
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.settings import Settings
-from lab.logs.formats.text import TextFile
-from lab.logs.formats.tree import Setting
-from lab.logs.inputs import selection
-from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import Draft, identity, pod_spec
-from lab.logs.inputs.namespaces import assign_namespaces
-from lab.logs.inputs.pod import set_variables
-from lab.logs.inputs.shapes import WORKLOAD_KINDS
-from lab.logs.inputs.shipper import find_shipper
-from lab.logs.inputs.variables import ContainerVariables
+from lab.deployments.formats.settings import Settings
+from lab.deployments.formats.text import TextFile
+from lab.deployments.formats.tree import Setting
+from lab.deployments.inputs.adaptation import selection
+from lab.deployments.inputs.adaptation.namespaces import assign_namespaces
+from lab.deployments.inputs.adaptation.pod import set_variables
+from lab.deployments.inputs.discovery.shipper import find_shipper
+from lab.deployments.inputs.objects.container import Container
+from lab.deployments.inputs.objects.draft import Draft, identity, pod_spec
+from lab.deployments.inputs.objects.shapes import WORKLOAD_KINDS
+from lab.deployments.inputs.objects.variables import ContainerVariables
+from lab.experiments.shipper import ShipperInput
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class ShipperConfig:
     """Holds the shipper of one deployment, with all that a fix looks at.
 
     Args:
-        program: a key of `lab.logs.formats.table.FORMATS`, or `OTHER_PROGRAM`.
+        program: a key of `lab.deployments.formats.table.FORMATS`, or `OTHER_PROGRAM`.
         container: the shipper's container, in a copy of the draft whose objects have namespaces.
         files: the config files that the program reads, with the main file first.
         settings: a summary for any program, such as its topics and its folders for state.

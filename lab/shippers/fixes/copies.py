@@ -11,10 +11,11 @@ fix, all at once. A copy with the name "patched" gets its own:
 
 from dataclasses import replace
 
-from lab.logs.deployment import Object, ShipperInput
-from lab.logs.inputs.draft import Draft, containers
-from lab.logs.inputs.globs import is_within
-from lab.logs.inputs.pod import state_on_node
+from lab.deployments.inputs.adaptation.pod import state_on_node
+from lab.deployments.inputs.objects.draft import Draft, containers
+from lab.deployments.inputs.objects.globs import is_within
+from lab.experiments.shipper import ShipperInput
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.objects import apply_edits
 from lab.shippers.fixes.rules.state import separate_state

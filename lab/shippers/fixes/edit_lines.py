@@ -8,8 +8,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from functools import lru_cache
 from typing import Any
 
-from lab.logs.formats.text import section
-from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.deployments.formats.text import section
+from lab.deployments.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, Edit, SetSecurityContext
 from lab.shippers.fixes.text.config_text import parse_config

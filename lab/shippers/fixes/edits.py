@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Literal
 
 from lab.core.formatting import number
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
 
 Choice = Literal["root", "alpha-gate", "old-protocol", "resend", "change-limits", "block-outputs"]
 CHOICES: Mapping[Choice, str] = {

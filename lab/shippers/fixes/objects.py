@@ -11,12 +11,13 @@ from dataclasses import dataclass, replace
 from typing import Any, NamedTuple
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.tree import ConfigEdit, KeyPath
-from lab.logs.inputs import selection
-from lab.logs.inputs.container import Container
-from lab.logs.inputs.draft import Draft, identity, pod_spec, text_field, title
-from lab.logs.inputs.namespaces import assign_namespaces
+from lab.deployments.formats.tree import ConfigEdit, KeyPath
+from lab.deployments.inputs.adaptation import selection
+from lab.deployments.inputs.adaptation.namespaces import assign_namespaces
+from lab.deployments.inputs.objects.container import Container
+from lab.deployments.inputs.objects.draft import Draft, identity, pod_spec, text_field, title
+from lab.experiments.shipper import ShipperInput
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.edits import (
     AddArgument,

@@ -9,12 +9,12 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core import paths
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.text import strings
-from lab.logs.formats.tree import Setting
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.overlay import real_path
-from lab.logs.inputs.release import Release
+from lab.core.trees import strings
+from lab.deployments.formats.tree import Setting
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.overlay import real_path
+from lab.deployments.inputs.sources.release import Release
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import NotExpressible, read_exact
 
 _CHART_SUFFIXES = (".yaml", ".yml", ".tpl", ".conf")

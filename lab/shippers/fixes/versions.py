@@ -7,9 +7,9 @@ needs "1.8.7", so it is not offered for the image `fluent/fluent-bit:1.8.1`.
 import re
 from collections.abc import Iterable
 
-from lab.logs.formats.table import FORMATS
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.image_versions import image_version, is_lower_bound, parse_version
+from lab.deployments.formats.table import FORMATS
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.image_versions import image_version, is_lower_bound, parse_version
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix
 

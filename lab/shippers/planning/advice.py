@@ -7,11 +7,12 @@ found before the test, and stored as text without secrets.
 
 from dataclasses import replace
 
+from lab.deployments.deployment import Deployment
+from lab.deployments.inputs.sources.detect import read_input
+from lab.deployments.inputs.sources.overlay import overlaid
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.experiments.shipper import ShipperInput
 from lab.live.command_log import log
-from lab.logs.deployment import Deployment, ShipperInput
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.overlay import overlaid
-from lab.logs.inputs.wrappers.renderer import FindProgram
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edit_lines import describe_edit

@@ -10,10 +10,10 @@ from itertools import chain
 
 from lab.core.formatting import number, pluralize
 from lab.core.screen import wrap, wrap_command
+from lab.deployments.destinations.servers import servers_of
+from lab.deployments.plan import LABEL_WIDTH, PlanRow, plan_rows
 from lab.live.command_log import log
 from lab.live.console import LabConsole
-from lab.logs.destinations.servers import servers_of
-from lab.logs.plan import LABEL_WIDTH, PlanRow, plan_rows
 from lab.shippers.late_lines import plan_wait
 from lab.shippers.planning.planned_test import PlannedTest
 from lab.shippers.planning.screen import all_lines_of, fitted_lines_of

@@ -11,16 +11,18 @@ from dataclasses import replace
 from functools import partial
 from itertools import permutations
 
-from lab.backends.shipper_input import with_checked_images
 from lab.core.errors import Refused
 from lab.core.progress import Progress
 from lab.core.screen import LINES
+from lab.deployments.deployment import Deployment
+from lab.deployments.images import with_checked_images
+from lab.deployments.install import require_compatible
+from lab.deployments.load import load_deployment
+from lab.deployments.writer_pods import LAB_NAMESPACE, WriterPods
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
-from lab.logs.deployment import OWNER_LABEL, Deployment, Object
-from lab.logs.install import require_compatible
-from lab.logs.load import load_deployment
-from lab.logs.writer_pods import LAB_NAMESPACE, WriterPods
+from lab.logs.objects import OWNER_LABEL
+from lab.logs.pod_specs import Object
 from lab.shippers.planning.advice import plan_advice
 from lab.shippers.planning.description import image_rows, next_command, plan_lines
 from lab.shippers.planning.planned_test import PlannedTest, app_node_count

@@ -9,9 +9,9 @@ from itertools import chain
 
 from lab.backends import provenance
 from lab.clusters.kind.config import main_config
+from lab.deployments.deployment import Deployment
+from lab.deployments.destinations.servers import servers_of
 from lab.live.masking import mask_secrets
-from lab.logs.deployment import Deployment
-from lab.logs.destinations.servers import servers_of
 from lab.shippers.advice.syslog_ng import applied_fixes
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import ScenarioSelection

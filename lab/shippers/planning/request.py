@@ -13,10 +13,10 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.core.units import parse_size
+from lab.deployments.inputs.objects.draft import dns_label
+from lab.deployments.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.experiments.shipper import ShipperInput
 from lab.live.masking import mask_secrets
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.draft import dns_label
-from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.shippers.results import CostLimits
 
 WAIT_S_MIN = 10

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from itertools import permutations
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Deployment
+from lab.deployments.deployment import Deployment
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_file import is_scenario_file, read_scenario_file
 from lab.shippers.scenarios.scenario import Scenario

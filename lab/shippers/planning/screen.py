@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.screen import wrap
-from lab.logs.plan import LABEL_WIDTH, PlanRow
+from lab.deployments.plan import LABEL_WIDTH, PlanRow
 
 _LIMIT_LABELS = ("Duplicates", "Memory", "Disk", "CPU burst", "Accepted")
 _LABELS_BY_RANK = (

@@ -8,10 +8,10 @@ from collections.abc import Mapping
 from typing import Literal
 
 from lab.core.image_names import split_image_name
-from lab.logs.deployment import OTHER_PROGRAM, Deployment, OutputKind
-from lab.logs.formats.table import FORMATS
-from lab.logs.inputs.programs import UNKNOWN_PROGRAM_PREFIX
-from lab.logs.plan import PROTOCOLS
+from lab.deployments.deployment import OTHER_PROGRAM, Deployment, OutputKind
+from lab.deployments.formats.table import FORMATS
+from lab.deployments.inputs.discovery.programs import UNKNOWN_PROGRAM_PREFIX
+from lab.deployments.plan import PROTOCOLS
 
 TRIED_PAIRS: Mapping[tuple[str, OutputKind], Literal["with faults", "without faults"]] = {
     ("Fluent Bit", "kafka"): "with faults",

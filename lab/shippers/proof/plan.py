@@ -9,17 +9,17 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from lab.backends import shipper_input
 from lab.core.errors import Refused
+from lab.deployments.deployment import Deployment
+from lab.deployments.images import with_checked_images
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.detect import read_input
+from lab.deployments.inputs.sources.overlay import overlaid
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.deployments.load import adapt_draft
+from lab.deployments.plan import PlanRow
 from lab.images.tools import ensure_helm, ensure_kubectl
 from lab.live.console import LabConsole
-from lab.logs.deployment import Deployment
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.overlay import overlaid
-from lab.logs.inputs.wrappers.renderer import FindProgram
-from lab.logs.load import adapt_draft
-from lab.logs.plan import PlanRow
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.fixes.config import ShipperConfig, copy_draft, read_config
 from lab.shippers.fixes.copies import separate_copy
@@ -184,7 +184,7 @@ def plan_fix(request: FixRequest, console: LabConsole, *, dry_run: bool = False)
         Refused: the lab cannot test or patch this input, or the earlier test is of another one.
     """
     unchecked = _load_plan(request, console)
-    checked, image_lines = shipper_input.with_checked_images([unchecked.original], dry_run=dry_run)
+    checked, image_lines = with_checked_images([unchecked.original], dry_run=dry_run)
     plan = replace(unchecked, original=checked[0])
 
     # Refuse now, and not after the tests, if a fix cannot be written or a version cannot run.

@@ -11,10 +11,10 @@ from enum import StrEnum
 
 from lab.core import screen
 from lab.core.formatting import join_with_and, pluralize
+from lab.deployments.formats.table import FORMATS
+from lab.deployments.image_versions import parse_version
+from lab.deployments.plan import PlanRow
 from lab.live.console import LabConsole
-from lab.logs.formats.table import FORMATS
-from lab.logs.image_versions import parse_version
-from lab.logs.plan import PlanRow
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Fix, untested_of
 from lab.shippers.fixes.patches.patch import Patch

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.edits import CHOICES, Choice, Fix
 from lab.shippers.planning.request import ShipperRequest, parse_bytes
 

@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import Literal
 
 from lab.core.formatting import pluralize
-from lab.logs.deployment import Deployment, ShipperInput
-from lab.logs.inputs.detect import is_plain_chart
-from lab.logs.inputs.manifests import shown_path
+from lab.deployments.deployment import Deployment
+from lab.deployments.inputs.sources.detect import is_plain_chart
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.edits import Fix, longest_outage, untested_of
 from lab.shippers.fixes.patches.patch import Patch
 from lab.shippers.fixes.results import FixResult, TriedFix

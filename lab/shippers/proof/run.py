@@ -20,8 +20,8 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
+from lab.deployments.plan import LABEL_WIDTH
 from lab.live.console import LabConsole
-from lab.logs.plan import LABEL_WIDTH
 from lab.runner.folder import run_folder
 from lab.shippers.fixes.patches.patch import write_patch
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult

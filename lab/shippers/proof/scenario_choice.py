@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Deployment
+from lab.deployments.deployment import Deployment
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_selection import ScenarioSelection

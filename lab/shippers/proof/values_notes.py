@@ -8,10 +8,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from lab.core.formatting import join_with_and
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import is_plain_chart
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.manifests import shown_path
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.detect import is_plain_chart
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.charts.other_values import untested_values_files
 from lab.shippers.fixes.patches.patch import Patch
 from lab.shippers.fixes.user_files import own_chart_folder

@@ -14,21 +14,21 @@ from pathlib import Path
 from lab.adapters.clock import SystemClock
 from lab.adapters.kafka_topic import TopicReader
 from lab.adapters.kube import Kube, label_selector
-from lab.backends.kind import deployments as shipper_deployments
-from lab.backends.kind import local_lab
+from lab.backends.kind import local_lab, removal
 from lab.backends.kind.prepare import Preparation, remove_temporary_clusters, reset_cluster
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.core import paths
 from lab.core.errors import LabError
 from lab.core.ledger import Ledger
+from lab.deployments.destinations.destination import Destination
+from lab.deployments.destinations.http_servers.destination import HttpDestination
+from lab.deployments.destinations.kafka.destination import KafkaDestination
+from lab.deployments.destinations.kafka.installer import uses_kafka
+from lab.deployments.on_kind import install
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment
 from lab.live.console import LabConsole
 from lab.live.monitor import monitor_run
-from lab.logs.destinations.destination import Destination
-from lab.logs.destinations.http_servers.destination import HttpDestination
-from lab.logs.destinations.kafka.destination import KafkaDestination
-from lab.logs.destinations.kafka.installer import uses_kafka
 from lab.platform import kube_status, overlays, priority
 from lab.runner import cpu_limits
 from lab.runner.folder import choose_folder
@@ -81,11 +81,11 @@ class _KindLab:
             cpu_limits.raise_priority(self.cluster)
             before_pods_start()
 
-        shipper_deployments.install(self._console, self.cluster, self._shippers, after_build)
+        install(self._console, self.cluster, self._shippers, after_build)
 
     def uninstall(self) -> None:
         try:
-            shipper_deployments.uninstall(self._console, self.cluster)
+            removal.uninstall(self._console, self.cluster)
         finally:  # This also takes back the raised priority.
             cpu_limits.remove(self.cluster, Ledger(paths.FAULT_LEDGER_FILE))
 
@@ -94,7 +94,7 @@ class _KindLab:
         cluster = self.cluster
         experiment = _kafka_only()
         overlay = overlays.Overlay.from_experiment(experiment)
-        shipper_deployments.uninstall(self._console, cluster)
+        removal.uninstall(self._console, cluster)
 
         with contextlib.closing(cluster.kube()) as kube:
             if _is_prepared(kube, overlay):

@@ -13,10 +13,9 @@ A line of which nothing has arrived is *absent*, and there are three possible re
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 
+from lab.deployments.destinations.servers import LINE_BYTES_MAX
 from lab.logs.arrivals import LineArrivals
-from lab.logs.deployment import RateLimit
-from lab.logs.destinations.servers import LINE_BYTES_MAX
-from lab.logs.filtering import Baseline, rate_limited, sampler_baseline
+from lab.logs.filtering import Baseline, RateLimit, rate_limited, sampler_baseline
 from lab.shippers.results import Count
 from lab.shippers.run.pod_lines import PodLines
 from lab.shippers.scenarios.context import HEARTBEATS_PER_S

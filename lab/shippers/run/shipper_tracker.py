@@ -7,8 +7,8 @@ them. The *proofs* say whether the scenario's fault has really reached this ship
 
 from collections.abc import Mapping
 
-from lab.logs.deployment import Output
-from lab.logs.destinations.servers import SERVERS
+from lab.deployments.deployment import Output
+from lab.deployments.destinations.servers import SERVERS
 from lab.logs.filtering import Baseline
 from lab.shippers.late_lines import Wait
 from lab.shippers.results import Cost, Count, Proof, ShipperOutcome

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from typing import Literal, NamedTuple
 
-from lab.logs.deployment import Deployment
+from lab.deployments.deployment import Deployment
 from lab.shippers.results import PlannedScenario
 from lab.shippers.scenarios.context import ScenarioContext, Waiting
 from lab.shippers.scenarios.steps.outages import Reconnect

@@ -7,7 +7,7 @@ planned, and are matched here with the scenarios that lost lines.
 from collections.abc import Iterator, Sequence
 
 from lab.checkers.result import VerdictPart
-from lab.logs.deployment import OTHER_PROGRAM
+from lab.deployments.deployment import OTHER_PROGRAM
 from lab.shippers.advice import PATCHED_PROGRAMS, syslog_ng
 from lab.shippers.fixes.edits import describe_choices
 from lab.shippers.results import PlannedFix, PlannedShipper

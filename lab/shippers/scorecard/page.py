@@ -12,9 +12,9 @@ from zlib import crc32
 
 from lab.core.formatting import format_minutes_seconds
 from lab.history.history import History, Sample
-from lab.logs.deployment import DEPLOYMENT_NOTE_HEADINGS
 from lab.report.panels import NODE_COLOURS, ChartLine, Panel
 from lab.report.run.chain import TimeAxis, chart_data
+from lab.report.run.shippers import DEPLOYMENT_NOTE_HEADINGS
 from lab.shippers.results import LinesSample, PlannedScenario, ShipperTest
 from lab.shippers.scorecard import wording
 from lab.shippers.scorecard.history import shipper_test_of

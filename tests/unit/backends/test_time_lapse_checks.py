@@ -3,17 +3,19 @@
 import pytest
 
 from lab.backends import time_lapse
-from lab.backends.shipper_input import deployment_of
 from lab.core.errors import Refused
 from lab.core.paths import project
 from lab.experiments.load import load_experiment
+from lab.studies.own_shipper import prepare_own_shipper
+from tests.support.fakes import FakeProgress
 
 
 def differences(*settings, backlog="10m"):
     experiment = load_experiment(
         "cascade", ["outage_s=200", f"workload.backlog_s={backlog}", *settings]
     )
-    return " ".join(time_lapse.real_time_differences(experiment, deployment_of(experiment)))
+    own_shipper = prepare_own_shipper(experiment, FakeProgress(), dry_run=True)
+    return " ".join(time_lapse.real_time_differences(experiment, own_shipper))
 
 
 @pytest.mark.parametrize("shipper", ["fluent-bit", "otel-collector", "syslog-ng"])

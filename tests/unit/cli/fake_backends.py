@@ -54,11 +54,12 @@ class FakeBackends:
             ),
             "lab.backends.kind.prepare.images_to_load": lambda _: {},
             "lab.backends.existing.runner.run": lambda _, *arguments: self._run(
-                *arguments, sizing=None
+                *arguments[:-1], sizing=None
             ),
             "lab.backends.existing.remote.deployed": self._deployed,
             "lab.adapters.kubeconfig.resolve_context": lambda *_: STAGING,
             "lab.backends.simulator.ensure_compiled": lambda _: None,
+            "lab.deployments.for_experiment.with_checked_images": lambda given, **_: (given, []),
             "lab.backends.provenance.git_state": dict,
             "lab.studies.sweep.in_simulator.simulate_for_sweep": self._simulate,
             "lab.studies.edge.in_simulator.simulate_for_sweep": self._simulate,
@@ -68,7 +69,9 @@ class FakeBackends:
         for name, replacement in replacements.items():
             monkeypatch.setattr(name, replacement)
 
-    def _run_on_kind(self, experiment: Experiment, *arguments, sizing_to_follow, arms) -> None:
+    def _run_on_kind(
+        self, experiment: Experiment, *arguments, own_shipper, sizing_to_follow, arms
+    ) -> None:
         if sizing_to_follow and sizing_to_follow.caps:
             self._run(
                 experiment,

@@ -53,7 +53,7 @@ def runs(monkeypatch):
     """Replace runs on kind. The platform collapses unless it is expected to hold."""
     made = []
 
-    def run(experiment, _world, out, *_, sizing_to_follow=None, has_next_run=False):
+    def run(experiment, _world, out, *_, own_shipper, sizing_to_follow=None, has_next_run=False):
         caps_of = sizing_to_follow and sizing_to_follow.folder
         has_control = "--fix" in sys.argv and "--context" not in sys.argv
         assert has_next_run == (caps_of is None and has_control), (

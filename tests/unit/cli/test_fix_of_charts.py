@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from lab.adapters import registry
-from lab.images import deployment_images
+from lab.deployments import images as deployment_images
 from lab.shippers.proof import plan
 from tests.support.shipper_inputs import HELM, needs_helm, needs_kubectl, write
 from tests.support.shipper_patches import PROGRAMS, changed_names, git_apply

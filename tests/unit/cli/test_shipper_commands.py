@@ -8,7 +8,7 @@ import pytest
 from lab import api
 from lab.adapters import registry
 from lab.backends.kind import local_lab
-from lab.images import deployment_images
+from lab.deployments import images as deployment_images
 from lab.live import command_log
 from lab.shippers.planning import plan as shipper_plan
 from lab.shippers.run import on_kind as shipper_test

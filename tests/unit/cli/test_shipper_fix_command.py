@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from lab.adapters import registry
-from lab.images import deployment_images
+from lab.deployments import images as deployment_images
 from lab.runner.life_cycle import RunOutcome
 from lab.shippers.results import Proof, ShipperOutcome
 from lab.shippers.run import on_kind as shipper_test

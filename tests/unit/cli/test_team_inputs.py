@@ -11,9 +11,10 @@ import pytest
 
 from lab.adapters import registry
 from lab.core.screen import COLUMNS, LINES
-from lab.images import deployment_images, tools
+from lab.deployments import images as deployment_images
+from lab.deployments.inputs.sources.manifests import read_standard_input
+from lab.images import tools
 from lab.live.console import LabConsole
-from lab.logs.inputs.manifests import read_standard_input
 from tests.support.shipper_inputs import HELM, manifests, needs_helm, needs_kubectl
 
 INPUTS = Path(__file__).parents[2] / "data" / "shipper-inputs"

@@ -2,10 +2,10 @@
 
 import pytest
 
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.inputs.sources.detect import read_input
+from lab.experiments.shipper import ShipperInput
 from lab.live.console import terminal
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.inputs.detect import read_input
 from lab.shippers.advice import PATCHED_PROGRAMS
 from lab.shippers.advice.syslog_ng import manual_fixes
 from lab.shippers.fixes.config import read_config

@@ -14,12 +14,12 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.text import section
-from lab.logs.formats.tree import KeyPath
-from lab.logs.formats.yaml_files import yaml_documents
-from lab.logs.inputs.chart import local_chart, render
-from lab.logs.inputs.manifests import objects_in, read_text_file
-from lab.logs.inputs.release import Release
+from lab.deployments.formats.text import section
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.formats.yaml_files import yaml_documents
+from lab.deployments.inputs.sources.chart import local_chart, render
+from lab.deployments.inputs.sources.manifests import objects_in, read_text_file
+from lab.deployments.inputs.sources.release import Release
 
 _PRINTED_KIND = "CascadeLabValues"
 _PRINTING_TEMPLATE = (

@@ -20,7 +20,7 @@ from functools import partial
 from typing import Any, Self
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.deployments.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.counterparts import Counterpart, find_counterpart, follow_path
 from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues, ValueChange

@@ -10,8 +10,8 @@ import re
 from dataclasses import dataclass
 from typing import Any
 
-from lab.logs.formats.text import section
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.text import section
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.charts.layers import ReleaseValues
 from lab.shippers.fixes.charts.tree_search import count_shared_scalars, existing_depth, walk
 from lab.shippers.fixes.text.trees import value_at

@@ -16,7 +16,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.chart_values import ChartValues
 from lab.shippers.fixes.charts.tree_search import count_scalars, count_shared_scalars, walk

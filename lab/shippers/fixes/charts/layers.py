@@ -12,7 +12,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any, Self
 
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.chart_values import ChartValues
 from lab.shippers.fixes.charts.hooks import Hook

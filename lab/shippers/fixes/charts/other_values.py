@@ -19,9 +19,9 @@ import yaml
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.manifests import shown_path
-from lab.logs.inputs.overlay import real_path
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.deployments.inputs.sources.overlay import real_path
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import Changes, NotExpressible, read_exact
 from lab.shippers.fixes.charts.template_text import has_own_text, indent_of
 from lab.shippers.fixes.config import ShipperConfig

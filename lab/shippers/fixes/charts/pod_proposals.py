@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, NamedTuple
 
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
 from lab.shippers.fixes.charts.template_text import edit_templated_object
 from lab.shippers.fixes.charts.tree_search import has_no_index, walk

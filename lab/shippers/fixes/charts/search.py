@@ -14,8 +14,8 @@ from functools import partial
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Object
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.changes import Changes, NotExpressible
 from lab.shippers.fixes.charts.config_proposals import ConfigProposer
 from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues

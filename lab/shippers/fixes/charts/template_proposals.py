@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
-from lab.logs.formats.fluent_bit import FLUENT_BIT
-from lab.logs.formats.tree import ConfigEdit, KeyPath
+from lab.deployments.formats.fluent_bit import FLUENT_BIT
+from lab.deployments.formats.tree import ConfigEdit, KeyPath
 from lab.shippers.fixes.charts.layers import Proposal, ReleaseValues, ValueChange
 from lab.shippers.fixes.charts.tree_search import normalized, normalized_at
 from lab.shippers.fixes.text.classic_sections import is_classic, scalar_text

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.changes import NotExpressible
 from lab.shippers.fixes.charts.layers import FileChange, Proposal, ReleaseValues, ValueChange
 from lab.shippers.fixes.charts.line_origins import (

@@ -6,7 +6,7 @@ With these functions, the lab recognizes a part of the rendered config in a char
 from collections.abc import Iterator
 from typing import Any
 
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.trees import has_key, value_at
 
 

@@ -17,13 +17,13 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.tree import KeyPath
-from lab.logs.inputs.detect import is_plain_chart, read_input
-from lab.logs.inputs.manifests import shown_path
-from lab.logs.inputs.overlay import overlaid
-from lab.logs.inputs.release import Release
-from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.inputs.sources.detect import is_plain_chart, read_input
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.deployments.inputs.sources.overlay import overlaid
+from lab.deployments.inputs.sources.release import Release
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import (
     Changes,
     FindDifferences,

@@ -13,21 +13,22 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.text import TextFile, decode, section, sections, strings
-from lab.logs.formats.tree import KeyPath
-from lab.logs.formats.yaml_files import yaml_documents
-from lab.logs.inputs.detect import chart_reference
-from lab.logs.inputs.manifests import (
+from lab.core.trees import strings
+from lab.deployments.formats.text import TextFile, decode, section, sections
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.formats.yaml_files import yaml_documents
+from lab.deployments.inputs.sources.detect import chart_reference
+from lab.deployments.inputs.sources.manifests import (
     KUSTOMIZATION_NAMES,
     YAML_SUFFIXES,
     kustomization_file,
     read_text_file,
     shown_path,
 )
-from lab.logs.inputs.overlay import exists, real_path
-from lab.logs.inputs.release import Origin, Release, WrappedValues
-from lab.logs.inputs.wrappers.kustomization import refers_to
+from lab.deployments.inputs.sources.overlay import exists, real_path
+from lab.deployments.inputs.sources.release import Origin, Release, WrappedValues
+from lab.deployments.inputs.wrappers.kustomization import refers_to
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.charts.layers import Layer
 from lab.shippers.fixes.charts.other_values import given_values_names
 from lab.shippers.fixes.text.trees import value_at

@@ -11,10 +11,10 @@ from typing import Any, NamedTuple
 
 from lab.core.errors import Refused
 from lab.core.redaction import redact
-from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.tree import KeyPath
-from lab.logs.inputs.credentials import secret_values
-from lab.logs.inputs.draft import Draft
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.inputs.objects.draft import Draft, secret_values
+from lab.experiments.shipper import ShipperInput
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.patches.normal_form import normal_objects
 from lab.shippers.fixes.text.trees import dotted
 

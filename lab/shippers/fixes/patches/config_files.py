@@ -12,13 +12,13 @@ from pathlib import Path
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.text import TextFile, decode
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.inputs.config import wrap_config
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.globs import fixed_folder, is_within
-from lab.logs.inputs.overlay import exists, overlaid
+from lab.deployments.formats.text import TextFile, decode
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.objects.globs import fixed_folder, is_within
+from lab.deployments.inputs.sources.config import wrap_config
+from lab.deployments.inputs.sources.overlay import exists, overlaid
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import Changes, NotExpressible, encode_for, read_exact, unused_path
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edits import (

@@ -13,12 +13,13 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from lab.core.credentials import credentials_in_tree, inline_credentials
 from lab.core.errors import Refused
 from lab.core.redaction import UNIQUE_LENGTH_MIN, redact
-from lab.logs.formats.text import TextFile, decode, section, strings
-from lab.logs.inputs.credentials import credentials_in_tree, inline_credentials
-from lab.logs.inputs.manifests import objects_in
-from lab.logs.inputs.overlay import exists
+from lab.core.trees import strings
+from lab.deployments.formats.text import TextFile, decode, section
+from lab.deployments.inputs.sources.manifests import objects_in
+from lab.deployments.inputs.sources.overlay import exists
 
 _USUAL_NAME = re.compile(r"[\w./+@=,-]+", re.ASCII)
 _BYTE_TO_ESCAPE = re.compile(rb'[^ -~]|["\\]')  # All but printable ASCII, and `"` and `\`.

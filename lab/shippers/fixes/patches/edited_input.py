@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.logs.inputs.draft import Draft
+from lab.deployments.inputs.objects.draft import Draft
 from lab.shippers.fixes.changes import Changes
 from lab.shippers.fixes.edits import Edit
 

@@ -20,15 +20,16 @@ from typing import Any
 
 import yaml
 
+from lab.core.credentials import credentials_in_tree
 from lab.core.errors import Refused
-from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.text import strings
-from lab.logs.inputs.credentials import credentials_in_tree
-from lab.logs.inputs.draft import Draft, identity, new_object, pod_spec, text_field
-from lab.logs.inputs.manifests import draft_of_files, with_encoded_values
-from lab.logs.inputs.wrappers.kustomization import render_kustomization
-from lab.logs.inputs.wrappers.renderer import FindProgram, Renderer
-from lab.logs.inputs.wrappers.repository import Repository
+from lab.core.trees import strings
+from lab.deployments.inputs.objects.draft import Draft, identity, new_object, pod_spec, text_field
+from lab.deployments.inputs.sources.manifests import draft_of_files, with_encoded_values
+from lab.deployments.inputs.wrappers.kustomization import render_kustomization
+from lab.deployments.inputs.wrappers.renderer import FindProgram, Renderer
+from lab.deployments.inputs.wrappers.repository import Repository
+from lab.experiments.shipper import ShipperInput
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.changes import Changes, unused_path
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.patches.names import guessed_names

@@ -14,11 +14,11 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Object
-from lab.logs.formats.text import TextFile, listed, section
-from lab.logs.formats.tree import KeyPath
-from lab.logs.formats.yaml_files import yaml_documents
-from lab.logs.inputs.draft import text_field, title
+from lab.deployments.formats.text import TextFile, listed, section
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.formats.yaml_files import yaml_documents
+from lab.deployments.inputs.objects.draft import text_field, title
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.changes import Changes, FindDifferences, NotExpressible, read_exact
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Edit, PodEdit, only_config_edits, only_pod_edits

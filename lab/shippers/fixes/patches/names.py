@@ -9,9 +9,9 @@ from collections.abc import Callable, Iterable
 
 from lab.core.errors import Refused
 from lab.core.formatting import join_with_and
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import is_plain_chart
-from lab.logs.inputs.draft import Draft, dns_label
+from lab.deployments.inputs.objects.draft import Draft, dns_label
+from lab.deployments.inputs.sources.detect import is_plain_chart
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.config import made_up_namespace
 
 _OTHER_NAMES = {"release": "second-name", "namespace": "second-namespace"}

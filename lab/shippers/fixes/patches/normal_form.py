@@ -11,9 +11,10 @@ from contextlib import suppress
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Object, ShipperInput
-from lab.logs.formats.text import section, sections
-from lab.logs.inputs.draft import Draft, identity, text_field
+from lab.deployments.formats.text import section, sections
+from lab.deployments.inputs.objects.draft import Draft, identity, text_field
+from lab.experiments.shipper import ShipperInput
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.text.config_text import parse_config
 

@@ -16,13 +16,12 @@ from pathlib import Path
 from lab.core.errors import Refused
 from lab.core.files import write_atomically
 from lab.core.redaction import redact
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.credentials import secret_values
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.manifests import shown_path
-from lab.logs.inputs.overlay import overlaid, real_path
-from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.deployments.inputs.objects.draft import Draft, secret_values
+from lab.deployments.inputs.sources.detect import read_input
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.deployments.inputs.sources.overlay import overlaid, real_path
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import Changes, NotExpressible, encode_for
 from lab.shippers.fixes.config import ShipperConfig, read_config
 from lab.shippers.fixes.edit_lines import changed_settings

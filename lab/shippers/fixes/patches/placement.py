@@ -15,11 +15,11 @@ from pathlib import Path
 from typing import Self
 
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import Draft
-from lab.logs.inputs.manifests import shown_path
-from lab.logs.inputs.wrappers.renderer import FindProgram
+from lab.deployments.inputs.objects.draft import Draft
+from lab.deployments.inputs.sources.detect import read_input
+from lab.deployments.inputs.sources.manifests import shown_path
+from lab.deployments.inputs.wrappers.renderer import FindProgram
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import (
     Changes,
     FindDifferences,

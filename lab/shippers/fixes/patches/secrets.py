@@ -6,14 +6,10 @@ not reach the repository that way.
 
 from collections.abc import Iterable
 
+from lab.core.credentials import credentials_in_assignments, inline_credentials
 from lab.core.redaction import UNIQUE_LENGTH_MIN, as_whole_word, is_ordinary_word
-from lab.logs.deployment import ShipperInput
-from lab.logs.inputs.credentials import (
-    credentials_in_assignments,
-    inline_credentials,
-    secret_values,
-)
-from lab.logs.inputs.draft import Draft
+from lab.deployments.inputs.objects.draft import Draft, secret_values
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.config import ShipperConfig
 
 

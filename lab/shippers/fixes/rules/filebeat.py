@@ -11,7 +11,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from functools import partial
 
-from lab.logs.formats.filebeat import (
+from lab.deployments.formats.filebeat import (
     DATA_OPTIONS,
     DEFAULT_HINTS_INPUT,
     FILE_INPUTS,
@@ -19,8 +19,8 @@ from lab.logs.formats.filebeat import (
     OVERRIDE,
     condition_of_input,
 )
-from lab.logs.formats.settings import InputFilters, LogPath
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.settings import InputFilters, LogPath
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import AddArgument, Edit, Fix, merge_fixes, only_config_edits
 from lab.shippers.fixes.rules.scenario_groups import NEW_FILES, OUTAGES, UPDATES_IN_OUTAGE
 from lab.shippers.fixes.rules.scope import EditScope, log_paths

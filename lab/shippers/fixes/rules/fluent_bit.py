@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.logs.formats.tree import Setting
+from lab.deployments.formats.tree import Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.fluent_bit_buffers import disk_buffer, endless_retries
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, entries_of

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from lab.core.formatting import join_with_and
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.fluent_bit_outages import outage_limits
 from lab.shippers.fixes.rules.fluent_bit_pipeline import (

@@ -8,8 +8,8 @@ import math
 import re
 from collections.abc import Iterator
 
-from lab.logs.formats.tree import Setting
-from lab.logs.image_versions import image_version
+from lab.deployments.formats.tree import Setting
+from lab.deployments.image_versions import image_version
 from lab.shippers.fixes.edits import LOKI_LIMIT, OutageLimit
 from lab.shippers.fixes.rules.fluent_bit_pipeline import plugin_of
 from lab.shippers.fixes.rules.fluent_bit_retries import (

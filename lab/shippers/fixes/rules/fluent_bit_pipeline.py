@@ -10,12 +10,12 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from lab.logs.formats.fluent_bit import LOCAL_OUTPUTS
-from lab.logs.formats.settings import LogPath
-from lab.logs.formats.tree import Setting
-from lab.logs.inputs.globs import matches
-from lab.logs.inputs.writer_logs import writer_files
-from lab.logs.topics import patterns_overlap
+from lab.deployments.formats.fluent_bit import LOCAL_OUTPUTS
+from lab.deployments.formats.settings import LogPath
+from lab.deployments.formats.tree import Setting
+from lab.deployments.inputs.coverage.writer_logs import writer_files
+from lab.deployments.inputs.objects.globs import matches
+from lab.deployments.topics import patterns_overlap
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.scope import EditScope, log_paths
 

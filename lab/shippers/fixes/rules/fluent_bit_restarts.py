@@ -10,7 +10,7 @@ fixes also limit the queue of librdkafka, whose lines a restart loses.
 
 from collections.abc import Iterable, Iterator
 
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.fluent_bit_route import KAFKA_QUEUE_NOTE, FluentBitRoute
 from lab.shippers.fixes.rules.scenario_groups import RESTARTS

@@ -8,7 +8,7 @@ A retry can then store lines twice, unless each line has an ID.
 import math
 from dataclasses import dataclass, replace
 
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, plugin_of
 from lab.shippers.fixes.rules.fluent_bit_route import FluentBitRoute
 from lab.shippers.fixes.rules.scope import EditScope

@@ -7,7 +7,7 @@ limits. librdkafka is the Kafka client inside Fluent Bit, which has a queue of i
 
 from dataclasses import dataclass, replace
 
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.rules.fluent_bit_pipeline import Pipeline, read_pipeline, tested_pipeline
 from lab.shippers.fixes.rules.scope import EditScope

@@ -11,9 +11,9 @@ the kubelet fills the names in from variables:
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from lab.logs.deployment import Object
-from lab.logs.formats.text import section
-from lab.logs.inputs.draft import dns_label
+from lab.deployments.formats.text import section
+from lab.deployments.inputs.objects.draft import dns_label
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddVariable
 

@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import replace
 
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_batches import LINE_BYTES, batch_in_queue
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, find_route

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from lab.core.formatting import join_with_and
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, exporters_of, type_of
 from lab.shippers.fixes.rules.otel_collector_queue import (

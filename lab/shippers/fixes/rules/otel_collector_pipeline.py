@@ -10,8 +10,8 @@ config that these lines pass.
 from dataclasses import dataclass
 from functools import partial
 
-from lab.logs.formats.settings import LogPath
-from lab.logs.formats.tree import Setting
+from lab.deployments.formats.settings import LogPath
+from lab.deployments.formats.tree import Setting
 from lab.shippers.fixes.rules.scope import EditScope, log_paths
 
 

@@ -9,7 +9,7 @@ that are allowed are merged into one fix.
 import re
 from collections.abc import Iterator
 
-from lab.logs.formats.tree import Setting
+from lab.deployments.formats.tree import Setting
 from lab.shippers.fixes.edits import AddArgument, Fix, merge_fixes
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute
 from lab.shippers.fixes.rules.otel_collector_state import (

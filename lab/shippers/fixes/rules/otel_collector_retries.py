@@ -6,7 +6,7 @@ own, which end with their number, with its time-out, and at any status but 429.
 
 from collections.abc import Iterator
 
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import LOKI_LIMIT, Fix, OutageLimit
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute
 from lab.shippers.fixes.rules.otel_collector_queue import (

@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 
 from lab.core.formatting import number
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.edits import Fix
 from lab.shippers.fixes.rules.otel_collector_pipeline import CollectorRoute, storage_folder, type_of
 from lab.shippers.fixes.rules.otel_collector_queue import (

@@ -10,13 +10,18 @@ from collections.abc import Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
-from lab.logs.formats.settings import LogPath
-from lab.logs.formats.text import Text, where
-from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.logs.image_versions import image_version, parse_version
-from lab.logs.inputs.globs import fixed_folder, is_within, matches
-from lab.logs.inputs.writer_logs import LINKS_FOLDER, NODE_LOG_FOLDERS, PODS_FOLDER, reads_writers
-from lab.logs.writer_pods import WriterPods
+from lab.deployments.formats.settings import LogPath
+from lab.deployments.formats.text import Text, where
+from lab.deployments.formats.tree import ConfigEdit, Setting
+from lab.deployments.image_versions import image_version, parse_version
+from lab.deployments.inputs.coverage.writer_logs import (
+    LINKS_FOLDER,
+    NODE_LOG_FOLDERS,
+    PODS_FOLDER,
+    reads_writers,
+)
+from lab.deployments.inputs.objects.globs import fixed_folder, is_within, matches
+from lab.deployments.writer_pods import WriterPods
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import Choice
 from lab.shippers.fixes.user_files import may_be_user_limit

@@ -9,10 +9,10 @@ import posixpath
 from collections.abc import Iterator
 
 from lab.core.errors import Refused
-from lab.logs.formats.filebeat import DATA_OPTIONS
-from lab.logs.formats.tree import ConfigEdit, Setting
-from lab.logs.inputs.globs import is_within
-from lab.logs.inputs.pod import state_on_node
+from lab.deployments.formats.filebeat import DATA_OPTIONS
+from lab.deployments.formats.tree import ConfigEdit, Setting
+from lab.deployments.inputs.adaptation.pod import state_on_node
+from lab.deployments.inputs.objects.globs import is_within
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.fluent_bit_pipeline import read_pipeline
 from lab.shippers.fixes.rules.otel_collector_pipeline import storage_folder, type_of

@@ -9,12 +9,12 @@ import math
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from lab.logs.deployment import Object
-from lab.logs.formats.settings import Settings
-from lab.logs.formats.text import section
-from lab.logs.inputs.container import Container
-from lab.logs.inputs.globs import is_within
-from lab.logs.inputs.pod import state_on_node
+from lab.deployments.formats.settings import Settings
+from lab.deployments.formats.text import section
+from lab.deployments.inputs.adaptation.pod import state_on_node
+from lab.deployments.inputs.objects.container import Container
+from lab.deployments.inputs.objects.globs import is_within
+from lab.logs.pod_specs import Object
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edits import AddVolume, Choice, Fix, PodEdit, SetSecurityContext
 from lab.shippers.fixes.rules.node_folder import private_node_folder

@@ -14,8 +14,8 @@ To add a program, write its `find_fixes`, add it to `RULES`, and list its versio
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
-from lab.logs.formats.table import FORMATS
-from lab.logs.writer_pods import DEFAULT_WRITERS, WriterPods
+from lab.deployments.formats.table import FORMATS
+from lab.deployments.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.edit_lines import describe_edit
 from lab.shippers.fixes.edits import Choice, Fix, edits_of, only_config_edits

@@ -7,7 +7,7 @@ same lines. Only the topic tells which copy has delivered a line.
 from collections.abc import Iterator
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import ConfigEdit, Setting
+from lab.deployments.formats.tree import ConfigEdit, Setting
 from lab.shippers.fixes.config import ShipperConfig
 from lab.shippers.fixes.rules.filebeat import enabled_outputs
 from lab.shippers.fixes.rules.fluent_bit_pipeline import plugin_of, read_pipeline

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.classic_sections import (
     Section,
     SettingLine,

@@ -12,8 +12,8 @@ This module finds, adds and removes sections. `classic_keys` edits the lines wit
 
 from typing import Any
 
-from lab.logs.formats.text import listed
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.text import listed
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.classic_keys import ClassicEdit, edit_key
 from lab.shippers.fixes.text.classic_sections import (
     Section,

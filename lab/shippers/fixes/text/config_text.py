@@ -6,8 +6,8 @@ The Collector and Filebeat use plain YAML. Fluent Bit has its classic syntax, an
 from collections.abc import Sequence
 from typing import Any
 
-from lab.logs.formats.fluent_bit import FLUENT_BIT
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.fluent_bit import FLUENT_BIT
+from lab.deployments.formats.tree import ConfigEdit
 from lab.shippers.fixes.text.classic_sections import is_classic, parse_classic
 from lab.shippers.fixes.text.classic_text import edit_classic
 from lab.shippers.fixes.text.fluent_bit_yaml import edit_fluent_bit_yaml, parse_as_strings

@@ -7,10 +7,10 @@ An edit keeps the file's spelling: setting `read_from_head` to True leaves the l
 from dataclasses import dataclass
 from typing import Any
 
-from lab.logs.formats.fluent_bit import snake_case
-from lab.logs.formats.text import TextFile, listed
-from lab.logs.formats.tree import ConfigEdit, KeyPath
-from lab.logs.formats.yaml_files import yaml_tree
+from lab.deployments.formats.fluent_bit import snake_case
+from lab.deployments.formats.text import TextFile, listed
+from lab.deployments.formats.tree import ConfigEdit, KeyPath
+from lab.deployments.formats.yaml_files import yaml_tree
 from lab.shippers.fixes.text.classic_sections import reads_as, scalar_text
 from lab.shippers.fixes.text.line_ends import to_unix
 from lab.shippers.fixes.text.trees import plain_copy, value_at

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any, Literal
 
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.trees import are_equal
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from typing import Any, Literal
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 
 Action = Literal["set", "remove", "append", "drop"]
 """`set` and `remove` concern the key at a path, and `append` and `drop` an item of its list."""

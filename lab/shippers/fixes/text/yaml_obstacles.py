@@ -5,7 +5,7 @@ The usual obstacles are a merge key, a repeated key, and a value that an anchor 
 """
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import KeyPath
+from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.tree_diff import TreeStep
 from lab.shippers.fixes.text.trees import cannot_change
 from lab.shippers.fixes.text.yaml_nodes import YamlNode

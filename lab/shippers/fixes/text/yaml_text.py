@@ -15,9 +15,9 @@ from typing import Any
 import yaml
 
 from lab.core.errors import Refused
-from lab.logs.formats.text import TextFile
-from lab.logs.formats.tree import KeyPath
-from lab.logs.formats.yaml_files import yaml_documents
+from lab.deployments.formats.text import TextFile
+from lab.deployments.formats.tree import KeyPath
+from lab.deployments.formats.yaml_files import yaml_documents
 from lab.shippers.fixes.text.line_ends import restore_line_ends, to_unix
 from lab.shippers.fixes.text.tree_diff import TreeStep, steps_between
 from lab.shippers.fixes.text.trees import Action, are_equal, cannot_change, edit_tree

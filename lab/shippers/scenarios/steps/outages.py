@@ -9,8 +9,8 @@ from typing import ClassVar
 
 from pydantic import Field
 
+from lab.deployments.destinations.servers import IPTABLES_PORT_RANGES
 from lab.faults.cut_off_node import CutOffNode
-from lab.logs.destinations.servers import IPTABLES_PORT_RANGES
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step

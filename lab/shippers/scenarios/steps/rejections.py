@@ -8,9 +8,9 @@ A step that only provokes a rejection has happened even without one, since a shi
 from collections import Counter
 from typing import Literal
 
+from lab.deployments.destinations.destination import Rejecting, Rejection
+from lab.deployments.destinations.servers import Feature
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
-from lab.logs.destinations.destination import Rejecting, Rejection
-from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import LINES_PER_S, USUAL_ORDER, Proofs, ScenarioContext
 from lab.shippers.scenarios.steps.outages import OutageStep

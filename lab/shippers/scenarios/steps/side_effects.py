@@ -9,10 +9,10 @@ from collections.abc import Generator, Mapping, Sequence
 
 from pydantic import Field
 
+from lab.deployments.deployment import Deployment, Output
+from lab.deployments.destinations.receiver.bulk import REJECTED_TEXT
+from lab.deployments.destinations.servers import Feature
 from lab.faults.cut_off_node import CutOffNode
-from lab.logs.deployment import Deployment, Output
-from lab.logs.destinations.receiver.bulk import REJECTED_TEXT
-from lab.logs.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext
 from lab.shippers.scenarios.steps.outages import OutageStep, latest_written_heartbeat

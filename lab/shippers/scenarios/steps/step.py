@@ -18,8 +18,8 @@ from typing import Annotated, ClassVar
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field
 
 from lab.core.units import parse_duration_s
-from lab.logs.deployment import Deployment
-from lab.logs.destinations.servers import Feature, servers_of
+from lab.deployments.deployment import Deployment
+from lab.deployments.destinations.servers import Feature, servers_of
 from lab.shippers.scenarios.context import Proofs, ScenarioContext
 
 Running = Generator[None, None, Proofs | None]

@@ -4,8 +4,8 @@ The step affects all nodes, so its scenario gets a round of its own. Earlier lin
 topics, so it must be the first step.
 """
 
-from lab.logs.destinations.destination import HasTopics
-from lab.logs.destinations.servers import Feature
+from lab.deployments.destinations.destination import HasTopics
+from lab.deployments.destinations.servers import Feature
 from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import ScenarioContext
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
 from lab.shippers.fixes.edits import edits_of, longest_outage
 from tests.support.fix_rule_inputs import ALL, POD_LOGS, STATE, collector, deploy
 

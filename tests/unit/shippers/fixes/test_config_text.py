@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
 from lab.shippers.fixes.text.config_text import edit_config, parse_config
 
 INPUTS = ("pipeline", "inputs")

@@ -2,8 +2,8 @@
 
 import pytest
 
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.writer_pods import WriterPods
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.writer_pods import WriterPods
 from lab.shippers.fixes.edits import AddVolume, edits_of, longest_outage, untested_of
 from tests.support.fix_rule_inputs import ALL, STATE, deploy, fluent_bit
 

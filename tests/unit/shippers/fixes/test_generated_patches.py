@@ -8,8 +8,8 @@ import numpy as np
 import pytest
 import yaml
 
-from lab.logs.deployment import ShipperInput
-from lab.logs.load import load_deployment
+from lab.deployments.load import load_deployment
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.edits import CHOICES, edits_of
 from lab.shippers.fixes.rules.table import find_fixes
 from lab.shippers.fixes.text.config_text import parse_config

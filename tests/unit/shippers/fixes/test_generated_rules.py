@@ -3,7 +3,7 @@
 import numpy as np
 import pytest
 
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
 from lab.shippers.fixes.edits import edits_of
 from lab.shippers.scenarios.table import SCENARIOS
 from tests.support.fix_rule_inputs import ALL, STATE, collector, deploy, filebeat, fluent_bit, read

@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from lab.logs.formats.filebeat import INPUTS
+from lab.deployments.formats.filebeat import INPUTS
 from tests.support.fix_rule_inputs import ALL, read
 
 

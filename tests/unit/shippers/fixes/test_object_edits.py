@@ -6,10 +6,10 @@ import copy
 import pytest
 
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import pod_spec
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.inputs.objects.draft import pod_spec
+from lab.deployments.inputs.sources.detect import read_input
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.config import read_config
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
 from lab.shippers.fixes.objects import apply_edits, config_place, pod_changes

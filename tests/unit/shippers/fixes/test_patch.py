@@ -19,11 +19,11 @@ import yaml
 
 from lab.core import paths
 from lab.core.errors import Refused
-from lab.logs.deployment import ShipperInput
-from lab.logs.formats.tree import ConfigEdit
-from lab.logs.inputs.detect import read_input
-from lab.logs.inputs.draft import pod_spec
-from lab.logs.inputs.manifests import read_standard_input
+from lab.deployments.formats.tree import ConfigEdit
+from lab.deployments.inputs.objects.draft import pod_spec
+from lab.deployments.inputs.sources.detect import read_input
+from lab.deployments.inputs.sources.manifests import read_standard_input
+from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.changes import render_with
 from lab.shippers.fixes.edits import AddArgument, AddVariable, AddVolume, SetSecurityContext
 from lab.shippers.fixes.patches import patch as patches

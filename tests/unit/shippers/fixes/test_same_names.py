@@ -3,7 +3,7 @@
 import pytest
 
 from lab.core.errors import Refused
-from lab.logs.formats.tree import ConfigEdit
+from lab.deployments.formats.tree import ConfigEdit
 from tests.support.shipper_inputs import kubernetes_object, manifests, write
 from tests.support.shipper_patches import config_of, patch_of
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.logs.load import adapt_draft
+from lab.deployments.load import adapt_draft
 from lab.shippers.fixes.copies import separate_copy
 from lab.shippers.fixes.edits import AddVariable, AddVolume, edits_of
 from tests.support.fix_rule_inputs import ALL, collector, deploy, filebeat, fluent_bit, read

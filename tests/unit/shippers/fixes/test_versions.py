@@ -2,7 +2,7 @@
 
 import pytest
 
-from lab.logs.image_versions import image_version
+from lab.deployments.image_versions import image_version
 from lab.shippers.fixes.versions import version_note
 from tests.support.fix_rule_inputs import collector, deploy, filebeat, fluent_bit
 

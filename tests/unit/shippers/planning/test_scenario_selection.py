@@ -8,7 +8,7 @@ import numpy as np
 import pytest
 
 from lab.core.errors import Refused
-from lab.logs.deployment import Output
+from lab.deployments.deployment import Output
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_file import read_scenario_file
 from lab.shippers.planning.scenario_selection import select_scenarios

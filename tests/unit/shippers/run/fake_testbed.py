@@ -8,9 +8,9 @@ from types import SimpleNamespace
 
 from lab.adapters.kafka_topic import Partition
 from lab.core.errors import Aborted
-from lab.logs.deployment import Output
-from lab.logs.destinations.kafka.destination import KafkaDestination
-from lab.logs.writer_pods import DEFAULT_WRITERS
+from lab.deployments.deployment import Output
+from lab.deployments.destinations.kafka.destination import KafkaDestination
+from lab.deployments.writer_pods import DEFAULT_WRITERS
 from lab.shippers.output_arrivals import arrivals_by_shipper
 from lab.shippers.scenarios.writer import HEARTBEAT_SUFFIX
 from lab.shippers.shipper_pods import ShipperPod

@@ -10,8 +10,7 @@ from hypothesis import strategies as st
 
 from lab.adapters.kafka_topic import Batch
 from lab.logs.arrivals import LineArrivals
-from lab.logs.deployment import RateLimit
-from lab.logs.filtering import Baseline
+from lab.logs.filtering import Baseline, RateLimit
 from lab.shippers import results
 from lab.shippers.run.scenario_count import ScenarioCount
 from lab.shippers.scenarios.steps.long_lines import BYTES_BY_LINE_OFFSET

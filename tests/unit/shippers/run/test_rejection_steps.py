@@ -9,8 +9,8 @@ from fake_shipper_lab import Lab, losing
 from fake_testbed import Habits
 
 from lab.core.errors import Refused
+from lab.deployments.destinations.servers import SERVERS
 from lab.faults.cut_off_node import CutOffNode
-from lab.logs.destinations.servers import SERVERS
 
 FEATURES = frozenset({"HTTP statuses", "bulk requests", "typed fields", "a limit on batches"})
 

@@ -7,7 +7,7 @@ import pytest
 from fake_shipper_lab import Lab, counts, losing
 from fake_testbed import Habits
 
-from lab.logs.deployment import RateLimit
+from lab.logs.filtering import RateLimit
 from lab.shippers.scenarios.table import SCENARIOS
 from lab.shippers.scorecard.wording import remarks
 

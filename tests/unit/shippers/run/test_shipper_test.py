@@ -8,7 +8,8 @@ from fake_shipper_lab import Lab, cells, counts, losing
 from fake_testbed import Habits
 
 from lab.core.nodes import MachineCpu
-from lab.logs.deployment import Output, RateLimit
+from lab.deployments.deployment import Output
+from lab.logs.filtering import RateLimit
 from lab.shippers.scenarios import table
 
 

@@ -11,10 +11,10 @@ from fake_shipper_lab import Lab, cells
 from fake_testbed import Habits
 
 from lab.adapters.kafka_topic import Batch
+from lab.deployments.deployment import HttpAddress, Output
+from lab.deployments.destinations.receiver.bulk import REJECTED_TEXT, BulkApi
+from lab.deployments.destinations.receiver.messages import Request
 from lab.logs.arrivals import LineArrivals
-from lab.logs.deployment import HttpAddress, Output
-from lab.logs.destinations.receiver.bulk import REJECTED_TEXT, BulkApi
-from lab.logs.destinations.receiver.messages import Request
 from lab.shippers.output_arrivals import ShipperArrivals
 from lab.shippers.results import Proof
 from lab.shippers.run.scenario_count import ScenarioCount

@@ -1,0 +1,99 @@
+"""Parses a Fluent Bit config, in the classic format or in YAML, into a flat list of *sections*.
+
+Both of these become one section of the kind `input`, at the path ("pipeline", "inputs", 0):
+
+    [INPUT]            pipeline:
+        Name tail        inputs:
+                           - name: tail
+
+The sections of an included file take the place of the include. Variables that the config defines
+with `env` or `@SET` are stored in the reader, which expands them later.
+"""
+
+import posixpath
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from lab.deployments.formats.fluent_bit_indentation import check_indentation
+from lab.deployments.formats.text import Text, TextFile, listed, mistake, section, split_first_word
+from lab.deployments.formats.tree import KeyPath, Setting, Syntax
+from lab.deployments.formats.yaml_files import yaml_config
+
+PLUGIN_KINDS = ("input", "filter", "output")
+YAML_SUFFIXES = (".yaml", ".yml")
+FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
+"""The values of these keys are the names of further files."""
+_REPEATABLE_KEYS = (*FILE_KEYS, "header", "rule", "regex", "exclude")
+
+
+class ParsedSection(NamedTuple):
+    """Holds a section's kind, such as `input` or `service`, and its settings."""
+
+    kind: str
+    setting: Setting
+
+
+def load_sections(syntax: Syntax, name: str, folder: str) -> Iterator[ParsedSection]:
+    """Yield the sections of the files that a path or glob pattern names, relative to `folder`."""
+    for file in syntax.reader.open(name, folder):
+        if file.path.endswith(YAML_SUFFIXES):
+            yield from _parse_yaml(syntax, file)
+        else:
+            yield from _parse_classic(syntax, file, folder)
+
+
+def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[ParsedSection]:
+    tree = Setting(syntax, file.path).merge(yaml_config(file), file.path)
+    syntax.reader.own_variables.update(section(tree["env"].value))
+    for include in tree["includes"]:
+        yield from load_sections(syntax, include.value, posixpath.dirname(file.path))
+
+    yield ParsedSection("service", tree["service"])
+    for kind in PLUGIN_KINDS:
+        for plugin in tree["pipeline"][f"{kind}s"]:
+            if isinstance(plugin.value, dict):
+                yield ParsedSection(kind, plugin)
+
+
+def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[ParsedSection]:
+    """Parse a file line by line. A header starts a section, and indented lines belong to it."""
+    parsed: list[ParsedSection] = []
+    for line in file.lines():
+        key, value = split_first_word(line)
+        if key.upper() == "@INCLUDE":
+            parsed += load_sections(syntax, Text(value, line.where), folder)
+        elif key.upper() == "@SET":
+            name, _, content = value.partition("=")
+            syntax.reader.own_variables[name.strip()] = Text(content.strip(), line.where)
+        elif header := re.fullmatch(r"\s*\[(?P<kind>\w+)\](\s*#.*)?", line):
+            parsed.append(_new_section(syntax, header["kind"].lower(), file, parsed))
+        elif not parsed or not line[0].isspace():
+            cause = "this line is neither a [SECTION] nor a setting that is indented below one"
+            raise mistake(line, cause, "indent it, or correct it")
+        elif not value:
+            advice = "write the key and the value on one line, with a space between them"
+            raise mistake(line, "this setting has no value", advice)
+        else:
+            _add_setting(parsed[-1].setting, key, Text(value, line.where))
+
+    check_indentation(file)
+    return parsed
+
+
+def _new_section(
+    syntax: Syntax, kind: str, file: TextFile, earlier: list[ParsedSection]
+) -> ParsedSection:
+    """Return an empty section. Edits address it by the path that it would have in a YAML file."""
+    path: KeyPath = (kind,)
+    if kind in PLUGIN_KINDS:
+        kinds_in_file = [other.kind for other in earlier if other.setting.file == file.path]
+        path = ("pipeline", f"{kind}s", kinds_in_file.count(kind))
+    return ParsedSection(kind, Setting(syntax, file.path).merge({}, file.path, path))
+
+
+def _add_setting(parent: Setting, key: str, text: Text) -> None:
+    """Add a value to the list of a repeatable key, or replace the value of any other key."""
+    setting = parent.ensure_child(Text(key, text.where))
+    value = [*listed(setting.value), text] if key.lower() in _REPEATABLE_KEYS else text
+    setting.merge(value, parent.file, (*parent.path, key))

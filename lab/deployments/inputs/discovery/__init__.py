@@ -1,0 +1,1 @@
+"""Finds the shipper among an input's objects and reads its config, starting in `shipper.py`."""

@@ -1,0 +1,1 @@
+"""Holds an input's objects, and shows a container's files and variables as its program would."""

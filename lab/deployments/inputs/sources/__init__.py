@@ -1,0 +1,1 @@
+"""Reads a chart, manifests or a config file as Kubernetes objects, starting in `detect.py`."""
