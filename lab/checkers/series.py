@@ -29,6 +29,8 @@ MISSING_SHARE_MAX = 0.5
 """With a larger share of missing samples, a series cannot prove that all was well."""
 RECOVERY_SAMPLES = 3
 """A recovery needs this many good samples. One may be chance, and more would miss a late one."""
+CALM_S_MIN = 30.0
+"""Chosen: a spike is stray only after this much calm. Spikes that come sooner are a pattern."""
 INCLUSIVE_END_S = 1e-6
 """Adding this to the end of a period makes `samples_between` include a sample at that end."""
 
@@ -302,6 +304,23 @@ def recovery_time_s(series: Series, threshold: float, fired_at_s: float) -> floa
         good = trailing_samples(samples, fired_at_s, lambda value: value <= threshold)
         recoveries_s.append(good[0].at_s if len(good) >= RECOVERY_SAMPLES else None)
     return latest_time_s(recoveries_s)
+
+
+def without_spikes(series: Series, threshold: float) -> list[Sample]:
+    """Drop the stretches above the threshold that follow a calm, and are shorter than a recovery.
+
+    Otherwise one stray sample at the end of a run would undo a recovery of minutes.
+    """
+    kept: list[Sample] = []
+    for samples in by_target(series).values():
+        calm_s = 0.0
+        for is_high, group in groupby(samples, lambda sample: (sample.value or 0) > threshold):
+            stretch = list(group)
+            is_spike = is_high and len(stretch) < RECOVERY_SAMPLES and calm_s >= CALM_S_MIN
+            if not is_spike:
+                kept += stretch
+            calm_s = stretch[-1].at_s - stretch[0].at_s
+    return sorted(kept, key=lambda sample: sample.at_s)
 
 
 def latest_time_s(moments_s: Sequence[float | None]) -> float | None:

@@ -26,6 +26,7 @@ from lab.checkers.series import (
     recovery_time_s,
     samples_after_steady,
     steady_range,
+    without_spikes,
 )
 from lab.faults.effects import Effect
 from lab.history.history import Event, History, Sample
@@ -54,7 +55,8 @@ def check(history: History, times: RunTimes) -> LinkResult:
     crossings = [sample for sample in (first_large_sample, first_fast_sample) if sample]
     if crossings:
         fired_at_s = min(sample.at_s for sample in crossings)
-        recovered_at_s = recovery_time_s(later_sizes, backlog.normal_bytes, fired_at_s)
+        lasting_sizes = without_spikes(later_sizes, backlog.normal_bytes)
+        recovered_at_s = recovery_time_s(lasting_sizes, backlog.normal_bytes, fired_at_s)
         measurement.evidence["behind_s"] = backlog.time_behind_s(fired_at_s)
         reason = (
             f"the backlog reached {_format_bytes(peak_bytes)}; "

@@ -23,6 +23,7 @@ from lab.checkers.series import (
     recovery_time_s,
     samples_after_steady,
     steady_range,
+    without_spikes,
 )
 from lab.checkers.starvation import (
     MISSED_RENEWAL_GAP_S,
@@ -91,7 +92,7 @@ def _starved_result(
 
     starved_gaps = [gap for gap in samples.lease_gaps if gap.target in starved_since]
     healthy_gap_s = max(MISSED_RENEWAL_GAP_S, measurement.steady.high)
-    later_gaps = samples_after_steady(starved_gaps, times)
+    later_gaps = without_spikes(samples_after_steady(starved_gaps, times), healthy_gap_s)
     recovered_at_s = recovery_time_s(later_gaps, healthy_gap_s, fired_at_s)
 
     nodes = _describe_starved_count(history, starved_since, samples)
