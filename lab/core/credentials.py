@@ -22,6 +22,8 @@ _INDIRECT_PREFIXES = ("$", "#{", "`", "/")
 _NO_CREDENTIAL = re.compile(r"(?i)true|false|yes|no|on|off|null|none|[\s\"'|>{}\[\]()~=+-]*")
 """This matches a switch, as in `use_token true`, and the syntax around an empty or a long value."""
 
+_FIRST_KEY_OF_MAPPING = re.compile(r"[\"']?: +\{[\"']?[\w.-]+[\"']?: ")
+
 _SECRET_REFERENCE = re.compile(r"(?i)(?<!client)(?<!client[._-])secret=")
 
 _AUTHORIZATION = re.compile(
@@ -56,11 +58,16 @@ def _credentials_in_settings(line: str) -> Iterator[str]:
     while setting := _SETTING.search(line, position):
         value = setting["double"] or setting["single"] or setting["bare"]
         is_credential = is_secret_name(setting["name"]) and not value.startswith(_INDIRECT_PREFIXES)
-        if is_credential and not _is_in_sentence(setting):
+        if is_credential and not (_is_in_sentence(setting) or _is_mapping(setting)):
             yield from _forms_to_hide(value)
 
         # The value may be the name of the next setting, as in `Set password hunter2`.
         position = setting.end("name")
+
+
+def _is_mapping(setting: re.Match[str]) -> bool:
+    """Return whether a value only opens a mapping of YAML, as in `secret: {secretName: ca}`."""
+    return bool(_FIRST_KEY_OF_MAPPING.match(setting.string, setting.end("name")))
 
 
 def _is_in_sentence(setting: re.Match[str]) -> bool:

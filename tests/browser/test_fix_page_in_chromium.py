@@ -1,9 +1,11 @@
 """Opens the page of a shipper fix in Chromium."""
 
+import subprocess
+
 import pytest
 
 from lab.shippers.proof.stored import JudgedFix
-from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
+from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page, serve_runs
 from tests.support.shipper_fixes import DIFF, store_fix
 
 pytestmark = NEEDS_CHROMIUM
@@ -59,3 +61,28 @@ def test_page_without_a_patch_names_the_worse_scenario(browser, tmp_path):
             page.console_messages,
             accessibility_violations(page),
         ) == (0, [], [])
+
+
+VALUES = "volume: {secret: {secretName: root}}\nretries: 1\n"
+PATCH = (
+    "diff --git a/values.yaml b/values.yaml\n--- a/values.yaml\n+++ b/values.yaml\n@@ -1,2 +1,2 @@\n"
+    " volume: {secret: {secretName: root}}\n-retries: 1\n+retries: 9\n"
+)
+
+
+@pytest.mark.needs("git")
+@pytest.mark.parametrize("stored_diff", [PATCH, PATCH.replace("{secretName:", "***")])
+def test_patch_applies_when_it_is_copied_or_saved(browser, tmp_path, stored_diff):
+    (store_fix(tmp_path / "fix", diff=stored_diff) / "fix.patch").write_text(PATCH)
+    (tmp_path / "values.yaml").write_text(VALUES)
+
+    with serve_runs(tmp_path) as site, open_page(browser, f"{site}runs/fix/report.html") as page:
+        page.context.grant_permissions(["clipboard-read"])
+        page.locator(".diff").select_text()
+        page.keyboard.press("Control+C")
+        copied = page.evaluate("navigator.clipboard.readText()")
+        subprocess.run(["git", "apply", "--check"], input=copied.encode(), cwd=tmp_path, check=True)
+
+        with page.expect_download() as download:
+            page.get_by_role("link", name="Save fix.patch").click()
+        assert download.value.path().read_text() == PATCH

@@ -5,6 +5,7 @@ the patch was chosen. A later *busy* test may check that patch on a node with ma
 The patch is a unified diff, whose lines `diff_lines` classifies for display.
 """
 
+import re
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Literal, NamedTuple
@@ -13,7 +14,7 @@ from pydantic import ValidationError
 
 from lab.core.errors import Refused
 from lab.core.stored import open_stored
-from lab.shippers.fixes.results import RESULT_FILE, FixResult
+from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult
 from lab.shippers.proof.judge import OUTCOMES_WITH_PATCH, with_busy_node
 from lab.shippers.results import ShipperTest
 from lab.shippers.scorecard.history import read_shipper_test
@@ -29,6 +30,8 @@ _KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
     "": "context",
     "\\": "context",
 }
+_FIRST_KEY_OF_MAPPING = re.compile(r"(?<=: )\{[\w.-]+:(?= )")
+"""This matches `{secretName:` in `secret: {secretName: root}`."""
 _NEXT_STEP = "restore the file, or run lab shipper fix again"
 
 
@@ -97,7 +100,7 @@ def read_result(folder: Path) -> FixResult:
     action = f"read {path}"
     try:
         with open_stored(path) as file:
-            return FixResult.model_validate_json(file.read())
+            result = FixResult.model_validate_json(file.read())
     except ValidationError as error:
         first_error = error.errors()[0]
         if first_error["loc"] == ("schema_version",):
@@ -107,6 +110,39 @@ def read_result(folder: Path) -> FixResult:
         raise Refused(action, f"{field}: {first_error['msg']}", _NEXT_STEP) from error
     except (OSError, ValueError) as error:
         raise Refused(action, getattr(error, "strerror", None) or str(error), _NEXT_STEP) from error
+
+    # Some stored diffs hide the key of a mapping, which is no secret, and so do not apply.
+    patch = _read_patch(folder)
+    if patch is not None and _restores_only_keys(result.diff, patch):
+        return result.model_copy(update={"diff": patch})
+    return result
+
+
+def has_patch_without_secrets(folder: Path) -> bool:
+    """Return whether a fix has a patch file, and its diff for reports hides nothing of that."""
+    patch = _read_patch(folder)
+    return patch is not None and _hunks(patch) == _hunks(read_result(folder).diff)
+
+
+def _read_patch(folder: Path) -> str | None:
+    try:
+        return (folder / PATCH_FILE).read_bytes().decode()
+    except (OSError, ValueError):
+        return None
+
+
+def _hunks(diff: str) -> list[DiffLine]:
+    """Return the lines without the files' headers, in which only the patch file quotes names."""
+    return [line for line in diff_lines(diff) if line.kind != "file"]
+
+
+def _restores_only_keys(shown_diff: str, patch: str) -> bool:
+    shown_lines = shown_diff.split("\n")
+    exact_lines = patch.split("\n")
+    return len(shown_lines) == len(exact_lines) and all(
+        shown in (exact, _FIRST_KEY_OF_MAPPING.sub("***", exact, count=1))
+        for shown, exact in zip(shown_lines, exact_lines, strict=True)
+    )
 
 
 def read_comparison(folder: Path) -> Comparison:

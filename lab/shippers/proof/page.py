@@ -7,9 +7,9 @@ an optional later test on a busy node. Each row links to its chart in the report
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from lab.shippers.fixes.results import EXIT_CODES, FixResult
+from lab.shippers.fixes.results import EXIT_CODES, PATCH_FILE, FixResult
 from lab.shippers.proof import wording
-from lab.shippers.proof.comparison import Comparison, diff_lines
+from lab.shippers.proof.comparison import Comparison, diff_lines, has_patch_without_secrets
 from lab.shippers.results import ShipperTest
 from lab.shippers.scorecard.page import TableRow, scorecard_rows
 from lab.shippers.scorecard.verdicts import ShipperVerdict
@@ -27,6 +27,7 @@ def render_fix_page(comparison: Comparison) -> str:
         wording=wording,
         exit_code=EXIT_CODES[result.outcome],
         diff=diff_lines(result.diff),
+        patch_file=PATCH_FILE if has_patch_without_secrets(comparison.folder) else None,
         rows=_rows(comparison, reports),
         cost_titles=COST_TITLES,
         reports=reports,

@@ -47,8 +47,9 @@ class JudgedFix(StoredResult):
 
     @classmethod
     def listing(cls, folder: Path) -> Listing:
-        outcome = read_result(folder).outcome
-        return Listing(cls.title, outcome, _CSS_CLASSES.get(outcome, "unknown"))
+        result = read_result(folder)
+        style = _CSS_CLASSES.get(result.outcome, "unknown")
+        return Listing(f"{cls.title} for {result.name}", result.outcome, style)
 
     @property
     def exit_code(self) -> int:

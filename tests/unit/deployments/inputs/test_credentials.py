@@ -42,6 +42,12 @@ def test_secret_in_a_variable_is_hidden(tmp_path, name, value):
     assert load(tmp_path, {"agent.yaml": objects}).redact(SECRET) == "***"
 
 
+def test_key_of_a_mapping_is_no_secret():
+    assert list(inline_credentials("- {name: ca, secret: {secretName: root}}")) == []
+    assert list(inline_credentials(f"secret: {{password: {SECRET}}}")) == [SECRET]
+    assert list(inline_credentials("password: {a:b")) == ["{a:b", "b"]
+
+
 def test_scheme_before_a_variable_is_no_secret():
     assert list(inline_credentials("Header Authorization Bearer ${TOKEN}")) == []
 

@@ -311,11 +311,12 @@ def test_damaged_result_is_refused_and_does_not_stop_the_site(tmp_path, old, new
     assert ReportSite(RunIndex(tmp_path, FakeClock())).answer("/").status == 200
 
 
-def test_site_shows_a_fix_and_its_tests_but_not_the_patch_file(tmp_path):
-    store_fix(tmp_path / "fix")
+def test_site_shows_a_fix_and_its_tests_but_no_patch_file_with_a_secret(tmp_path):
+    store_fix(tmp_path / "fix", diff=DIFF.replace("A long comment", "***"))
     site = ReportSite(RunIndex(tmp_path, FakeClock()))
     assert b">partly fixed</b>" in site.answer("/").body
     assert b"A patch for agent" in site.answer("/runs/fix/report.html").body
+    assert b"a copy of it does not apply" in site.answer("/runs/fix/report.html").body
     assert b"without-one" in site.answer("/runs/fix/test-1/report.html").body
     paths = ("/metrics", "/runs/fix/fix.patch", "/runs/fix/test-9/report.html", "/runs/fix/replay")
     assert [site.answer(path).status for path in paths] == [200, 404, 404, 404]
