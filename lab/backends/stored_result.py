@@ -31,12 +31,13 @@ class Listing:
     """Holds what the list of `lab serve` says about a result.
 
     Args:
-        label: stands beside the name of the folder, such as "simulated".
+        label: stands beside the name of the folder, such as "cascade with kubelet-weight".
         outcome: a word such as "held", or "" until the result is judged.
         style: the CSS class of the outcome: "quiet", "fired", "unknown" or "".
         remark: follows the outcome in small type.
         alarm: follows the outcome in red.
         links: the links of the chain that fired, such as "1, 2, 3".
+        has_verdict: whether this kind of result is judged at all.
         is_comparable: whether the list offers to compare the result with another.
     """
 
@@ -46,6 +47,7 @@ class Listing:
     remark: str = ""
     alarm: str = ""
     links: str = ""
+    has_verdict: bool = True
     is_comparable: bool = False
 
 

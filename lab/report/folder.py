@@ -1,7 +1,9 @@
 """Reads the folder of a stored run and judges its history, without writing any file."""
 
 import os
-from pathlib import Path
+import re
+from collections.abc import Mapping
+from pathlib import Path, PurePath
 from shlex import quote
 from typing import Any
 
@@ -9,7 +11,7 @@ from lab.checkers.judge import judge
 from lab.checkers.requests import requests_as_samples
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import pluralize
+from lab.core.formatting import join_with_and, pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, open_stored, subfolders_with_file
 from lab.history.header import complete_header
@@ -60,6 +62,20 @@ def read_header(folder: Path) -> dict[str, Any]:
         raise Refused(f"read the history {path}", cause, advice) from error
 
     return complete_header(header.fields, f"the history {path}")
+
+
+def name_run(header: Mapping[str, Any]) -> str:
+    """Return what a run was, such as "cascade with kubelet-weight (simulated)"."""
+    name: str = header["experiment"]["name"]
+
+    arguments = re.findall(r" --fix[ =]('[^']+'|\S+)", str(header.get("command", "")))
+    # Of a fix that is given as a path, only the last part is kept.
+    fixes = [PurePath(argument.strip("'")).name or argument for argument in arguments]
+    if fixes:
+        name += f" with {join_with_and(fixes)}"
+    if header.get("world") == "simulated":
+        name += " (simulated)"
+    return name
 
 
 def display_name(name: str) -> str:

@@ -6,7 +6,7 @@ A finished run is served from its files. A run in progress, or the replay of a f
 
 import re
 import threading
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from urllib.parse import parse_qsl, unquote, urlsplit
@@ -18,12 +18,17 @@ from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
 from lab.report.template import render_template
 from lab.results.live import LivePages, MetricsSource, ReplayRequest
-from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, REPORT_FILE, RunIndex, read_run_file
+from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, ListedRun, RunIndex, read_run_file
 from lab.results.table import open_pair
 
 METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 LOG_CONTENT_TYPE = "text/plain; charset=utf-8"
 _LOG_FILE_NAME = re.compile(r"[\w.-]+\.log")
+_LINK_TO_LIST = (
+    b'<nav id="all-runs" aria-label="Site" style="position:absolute;top:0;left:8px;font-size:12px">'
+    b'<a href="/">&larr; All runs</a></nav>'
+)
+"""The link has its own style, because older pages know nothing of it."""
 
 REPLAY_SPEED_DEFAULT = 5.0
 """At this speed, the replay of a cascade takes about a minute."""
@@ -51,29 +56,29 @@ class ReportSite:
             with self._lock:
                 target = self._route(url.path, query)
             # A live page may wait for its next update, and must not hold the lock meanwhile.
-            return target.answer(query) if isinstance(target, LivePage) else target
+            reply = target.answer(query) if isinstance(target, LivePage) else target
+            return reply if url.path == "/" else _with_link_to_list(reply)
         except LabError as error:
-            return _error_page(str(error))
+            return _error_page(error, status=404)
         except Exception as error:  # noqa: BLE001  # One damaged run must not stop the site.
             problem = f"{type(error).__name__}: {error}"
-            return _error_page(f"This page cannot be created: {problem}", status=500)
+            return _error_page(LabError("create this page", problem), status=500)
 
     def _route(self, path: str, query: Mapping[str, str]) -> HttpReply | LivePage:
         segments = [unquote(segment, errors="surrogateescape") for segment in path.split("/")[1:]]
         match segments:
             case [""]:
-                page = render_template("site.html.j2", None, entries=self._index.list_runs())
-                return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
+                return self._list_reply()
             case ["metrics"]:
                 return HttpReply(200, METRICS_CONTENT_TYPE, prometheus_text(self._metrics.scrape()))
             case ["dashboard.json"]:
                 return HttpReply(200, JSON_CONTENT_TYPE, live_dashboard())
             case ["diff"]:
                 return self._diff_reply(query)
-            case ["runs", name, *rest]:
-                return self._route_run(name, rest, query) or _no_such_page(path)
+            case ["runs", name, *rest] if target := self._route_run(name, rest, query):
+                return target
             case _:
-                return _no_such_page(path)
+                raise Refused(f"show {path}", "there is no such page", "choose a run from the list")
 
     def _route_run(
         self, name: str, segments: list[str], query: Mapping[str, str]
@@ -87,37 +92,57 @@ class ReportSite:
                 return self._pages.join_replay(request, is_poll=is_poll)
             case ["report.html"] if is_poll or self._index.awaits_report(name):
                 return self._pages.join_run(name)
+            case _:
+                return self._file_reply(self._index.require_folder(name), segments)
+
+    def _file_reply(self, folder: Path, segments: list[str]) -> HttpReply | None:
+        """Return a file of a run, or of a run within it, such as one of a sweep or of a fix."""
+        match segments:
             case [file] if file in CONTENT_TYPE_BY_RUN_FILE:
-                content = read_run_file(self._index.require_folder(name), file)
-                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], content)
-            case [folder, log] if folder == LOGS_FOLDER and _LOG_FILE_NAME.fullmatch(log):
-                content = read_run_file(self._index.require_folder(name), f"{LOGS_FOLDER}/{log}")
+                return HttpReply(200, CONTENT_TYPE_BY_RUN_FILE[file], read_run_file(folder, file))
+            case [logs, log] if logs == LOGS_FOLDER and _LOG_FILE_NAME.fullmatch(log):
+                content = read_run_file(folder, f"{LOGS_FOLDER}/{log}")
                 return HttpReply(200, LOG_CONTENT_TYPE, content)
-            case [test, "report.html"]:
-                content = read_run_file(self._test_folder(name, test), REPORT_FILE)
-                return HttpReply(200, HTML_CONTENT_TYPE, content)
+            case [inner_name, *rest] if rest:
+                # An index finds only existing subfolders, so ".." cannot leave the run.
+                inner = RunIndex(folder, self._index.clock).folder_of(inner_name)
+                return self._file_reply(inner, rest) if inner else None
             case _:
                 return None
 
-    def _test_folder(self, name: str, test: str) -> Path:
-        """Return the folder of a result within another one, such as a test of a shipper fix."""
-        # An index finds only existing subfolders, so a name such as ".." cannot leave the run.
-        tests = RunIndex(self._index.require_folder(name), self._index.clock)
-        folder = tests.folder_of(test)
-        if folder is None:
-            advice = f"choose one on the page of {name}"
-            raise Refused(f"show {test} of {name}", "it has no such test", advice)
-        return folder
+    def _list_reply(self) -> HttpReply:
+        entries = self._index.list_runs()
+        pair = _suggest_pair(entries)
+        page = render_template("site.html.j2", None, entries=entries, pair=pair)
+        return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
 
     def _diff_reply(self, query: Mapping[str, str]) -> HttpReply:
-        folder_a = self._index.folder_of(query.get("a", ""))
-        folder_b = self._index.folder_of(query.get("b", ""))
-        if folder_a is None or folder_b is None:
-            return _error_page("To compare two runs use /diff?a=RUN&b=RUN.")
+        if "a" not in query or "b" not in query:
+            advice = "in the list of all runs, mark one run as A and another as B"
+            raise Refused("compare two runs", "fewer than two are chosen", advice)
 
-        result_a, result_b = open_pair(folder_a, folder_b)
+        folders = [self._index.require_folder(query[side]) for side in "ab"]
+        result_a, result_b = open_pair(*folders)
         _, page = result_a.compare(result_b)
         return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
+
+
+def _suggest_pair(runs: Sequence[ListedRun]) -> tuple[ListedRun, ListedRun] | None:
+    """Return the two latest runs that can be compared, the older one first, if there are two."""
+    comparable = [run for run in runs if run.listing.is_comparable]
+    # A run without a clear verdict may have no steady phase, on which the comparison is aligned.
+    comparable.sort(key=lambda run: run.listing.outcome in ("", "unknown"))
+    if len(comparable) < 2:
+        return None
+    return comparable[1], comparable[0]
+
+
+def _with_link_to_list(reply: HttpReply) -> HttpReply:
+    """Add the link that a stored page cannot have, because it also works without the site."""
+    if reply.kind != HTML_CONTENT_TYPE:
+        return reply
+    body = reply.body.replace(b"<body>", b"<body>" + _LINK_TO_LIST, 1)
+    return HttpReply(reply.status, reply.kind, body)
 
 
 def _parse_replay_speed(query: Mapping[str, str]) -> float:
@@ -130,10 +155,6 @@ def _parse_replay_speed(query: Mapping[str, str]) -> float:
     raise Refused("replay the run", cause, f"replay?speed={REPLAY_SPEED_DEFAULT:g}")
 
 
-def _no_such_page(path: str) -> HttpReply:
-    return _error_page(f"There is no page {path}.")
-
-
-def _error_page(why: str, status: int = 404) -> HttpReply:
-    page = render_template("nothing.html.j2", None, why=why)
+def _error_page(error: LabError, status: int) -> HttpReply:
+    page = render_template("nothing.html.j2", None, error=error)
     return HttpReply(status, HTML_CONTENT_TYPE, page.encode(errors="replace"))

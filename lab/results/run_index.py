@@ -1,7 +1,8 @@
 """Lists and reads the stored results in a folder, for `lab serve`.
 
-Here a *run* is any kind of stored result. Runs may start, end or be deleted while the site is up,
-so the folder is read again for each request. A run appends its events to a file, its *history*.
+Here a *run* is any kind of stored result, or a study such as a sweep. Runs may start, end or be
+deleted while the site is up, so the folder is read again for each request. A run appends its events
+to a file, its *history*.
 
 There are two signs that a run is still going on: it wrote to its history recently, or its process
 holds the lock that allows only one run on a cluster at a time.
@@ -11,6 +12,7 @@ import os
 from collections.abc import Callable, Collection
 from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import quote
 
@@ -19,10 +21,14 @@ from lab.core.clock import Clock
 from lab.core.errors import LabError, Refused
 from lab.core.requests import REQUESTS_FILES
 from lab.core.stored import find_stored, open_stored, subfolders_with_file
-from lab.history.history import HISTORY_FILE
+from lab.history.history import HISTORY_FILE, parse_event
 from lab.report.folder import display_name, read_header
 from lab.results import table
-from lab.shippers.fixes.results import RESULT_FILE
+from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE
+from lab.shippers.proof.comparison import has_patch_without_secrets
+from lab.studies.stored import StoredStudy
+from lab.studies.study import PLAN_FILE
+from lab.studies.sweep.results import CSV_FILE, TABLE_FILE
 
 REPORT_FILE = "report.html"
 
@@ -36,10 +42,13 @@ CONTENT_TYPE_BY_RUN_FILE = {
     RESULT_FILE: "application/json",
     "junit.xml": "text/plain; charset=utf-8",
     "summary.md": "text/plain; charset=utf-8",
+    PATCH_FILE: "text/plain; charset=utf-8",
+    TABLE_FILE: "text/plain; charset=utf-8",
+    CSV_FILE: "text/csv; charset=utf-8",
     HISTORY_FILE: "application/x-ndjson",
     **dict.fromkeys(REQUESTS_FILES, "text/csv; charset=utf-8"),
 }
-"""The site serves these files of a run. A fix's patch is left out, as it may quote secrets."""
+"""The site serves these files of a run. A fix's patch is served only if it quotes no secret."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +60,7 @@ class ListedRun:
     in_progress: bool = False
     files: tuple[str, ...] = ()
     problem: str = ""
+    started: datetime | None = None
 
     @property
     def title(self) -> str:
@@ -79,10 +89,11 @@ class RunIndex:
 
     def list_runs(self) -> list[ListedRun]:
         """Return the runs in progress, and then the others, latest first."""
-        # The name of a run's folder begins with its time.
-        runs = [self._describe_run(folder) for folder in reversed(self._run_folders())]
-        in_progress = [run for run in runs if run.in_progress]
-        return in_progress + [run for run in runs if not run.in_progress]
+
+        def recency(run: ListedRun) -> tuple[bool, float, str]:
+            return run.in_progress, run.started.timestamp() if run.started else 0.0, run.name
+
+        return sorted(map(self._describe_run, self._run_folders()), key=recency, reverse=True)
 
     def folder_of(self, name: str) -> Path | None:
         """Return the folder of a run, or None. A name with a path separator matches no run."""
@@ -120,7 +131,7 @@ class RunIndex:
         return latest
 
     def _run_folders(self) -> list[Path]:
-        main_files = {kind.main_file for kind in table.KINDS}
+        main_files = {PLAN_FILE, *(kind.main_file for kind in table.KINDS)}
 
         folders: set[Path] = set()
         for main_file in main_files:
@@ -137,25 +148,60 @@ class RunIndex:
     def _describe_run(self, folder: Path) -> ListedRun:
         awaits_report = self.awaits_report(folder.name)
         try:
-            listing = table.kind_of(folder).listing(folder)
-            files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if find_stored(folder / name))
+            listing = _read_listing(folder)
+            files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if _is_served(folder, name))
+            started = _read_start(folder)
         except (LabError, OSError) as error:
             problem = error.cause if isinstance(error, LabError) else str(error)
             return ListedRun(folder.name, problem=problem)
 
         # A run that has an outcome is over, even if its report is still to come.
         in_progress = awaits_report and not listing.outcome
-        return ListedRun(folder.name, listing, in_progress, files)
+        return ListedRun(folder.name, listing, in_progress, files, started=started)
+
+
+def _read_listing(folder: Path) -> Listing:
+    study = StoredStudy.find(folder)
+    if study is None:
+        return table.kind_of(folder).listing(folder)
+
+    plan = study.plan()
+    label = f"{study.kind} of {plan.experiment}"
+    return Listing(f"simulated {label}" if plan.is_simulated else label, has_verdict=False)
+
+
+def _read_start(folder: Path) -> datetime:
+    """Return when a run began. A fix or a study began with the first run in its folder."""
+    first_inner_run = next(subfolders_with_file(HISTORY_FILE, folder), None)
+    history = (first_inner_run or folder) / HISTORY_FILE
+    with suppress(OSError, EOFError, ValueError, TypeError), open_stored(history) as file:
+        recorded = parse_event(file.readline()).get("started_utc")
+        return datetime.fromisoformat(recorded).astimezone(UTC)
+
+    # A simulated run records no date, so that the same run always has the same bytes.
+    files = [find_stored(folder / name) for name in (HISTORY_FILE, RESULT_FILE, PLAN_FILE)]
+    dated_file = next(filter(None, files), folder)
+    return datetime.fromtimestamp(dated_file.stat().st_mtime, UTC)
+
+
+def _is_served(folder: Path, file: str) -> bool:
+    if file == PATCH_FILE:
+        return has_patch_without_secrets(folder)
+    return find_stored(folder / file) is not None
 
 
 def read_run_file(folder: Path, file: str) -> bytes:
     """Return the content of a run's file. A missing report is rendered instead."""
-    if find_stored(folder / file):
+    if _is_served(folder, file):
         with open_stored(folder / file) as stored:
             return stored.read()
 
     if file == REPORT_FILE:
-        return table.open_result(folder).page().encode()
+        result = StoredStudy.find(folder) or table.open_result(folder)
+        return result.page().encode()
+    if file == PATCH_FILE and (folder / file).is_file():
+        cause = "its context lines may quote a secret"
+        raise Refused(f"show {file}", cause, "take the file from the folder of the fix")
 
     cause = f"the run {display_name(folder.name)} has no such file"
     raise Refused(f"show {file}", cause, "choose one from the list")

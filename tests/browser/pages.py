@@ -1,6 +1,7 @@
 """Opens pages in Chromium and records their console messages and requests."""
 
 import shutil
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -8,6 +9,11 @@ from typing import Any
 
 import pytest
 from axe_playwright_python.sync_playwright import Axe
+
+from lab.adapters.clock import SystemClock
+from lab.adapters.site import LocalSite, listen
+from lab.results.routes import ReportSite
+from lab.results.run_index import RunIndex
 
 CHROMIUM = shutil.which("chromium")
 ARGS = [
@@ -36,6 +42,40 @@ def open_page(browser: Any, address: str, view: tuple[int, str] = (1280, "light"
     page.goto(address)
     yield page
     page.close()
+
+
+@contextmanager
+def serve_runs(folder: Path, clock: Any = None) -> Iterator[str]:
+    """Serve the site of `lab serve` on a free port, and yield its address."""
+    site = LocalSite(ReportSite(RunIndex(folder, clock or SystemClock())).answer, listen(0))
+    threading.Thread(target=site.serve, args=(0.02,)).start()
+    try:
+        yield site.address
+    finally:
+        site.close()
+
+
+def follow_dots_to_reports_and_logs(page: Any) -> dict[str, dict[str, str]]:
+    """Click each run's dot on a sweep's page, and then each log of its report. Return the logs' texts by run and name."""
+    sweep = page.url
+    hrefs = page.locator(".figure .runs a").evaluate_all(
+        "dots => dots.map(dot => dot.getAttribute('href'))"
+    )
+
+    logs_by_run = {}
+    for href in sorted(set(hrefs)):
+        page.goto(sweep)
+        page.locator(f'.figure .runs a[href="{href}"]').first.click()
+        page.locator("#overview").wait_for()
+
+        logs = logs_by_run[href.removesuffix("/report.html")] = {}
+        for name in page.locator("#service-logs a").all_inner_texts():
+            with page.expect_navigation() as navigation:
+                page.locator("#service-logs").get_by_role("link", name=name, exact=True).click()
+            assert navigation.value.status == 200
+            logs[name] = navigation.value.text()
+            page.go_back()
+    return logs_by_run
 
 
 def unfold_charts(page: Any) -> None:

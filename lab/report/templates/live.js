@@ -15,6 +15,7 @@
   // Replaces the whole document. A reload would not do, because the server ends with the run.
   function replaceDocument(html) {
     const scrollTop = scrollY;
+    const linkToList = document.getElementById("all-runs");  // Only `lab serve` adds this link.
     const openFoldIds = findAll(".fold[id][open]").map((fold) => fold.id);
     for (const { plot } of lab.charts.splice(0)) {
       plot.destroy();
@@ -24,6 +25,9 @@
     document.write(html);
     document.close();
 
+    if (linkToList) {
+      document.body.prepend(linkToList);
+    }
     for (const id of openFoldIds) {
       document.getElementById(id)?.setAttribute("open", "");
     }

@@ -240,11 +240,11 @@ def test_a_simulated_run_is_labelled_wherever_it_is_listed(site: ReportSite, run
     story = baseline().opened(world="simulated")
     histories.store(story.history(), runs / "20260113T000000Z-baseline-sim")
     page = site.answer("/").body.decode()
-    assert page.count("<small>simulated</small>") == 1
+    assert page.count("<small>baseline (simulated)</small>") == 1
     compared = site.answer(
         "/diff?a=20260110T000000Z-baseline&b=20260113T000000Z-baseline-sim"
     ).body.decode()
-    assert "A baseline and B baseline (simulated)" in compared
+    assert "baseline, compared with baseline (simulated)" in compared
 
 
 @pytest.mark.slow

@@ -1,0 +1,124 @@
+"""Opens the folder of a study, which is a sweep, an edge search or a comparison of runbooks.
+
+A study writes its own page while it runs, so reading it needs no judging. If the page of a sweep
+is missing, it is rendered again from the stored attempts.
+"""
+
+import json
+import os
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self
+
+from lab.core.errors import Refused
+from lab.experiments.experiment import Experiment
+from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.page import render_page
+from lab.studies import runbooks
+from lab.studies.attempts import read_attempts, run_name
+from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, PlanRecord, Study
+from lab.studies.sweep import results
+from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
+from lab.studies.sweep.simulated_attempts import AttemptStore
+
+SWEEP = "sweep"
+_KIND_BY_RESULT_FILE = {"edge.json": "edge search", runbooks.TABLE_FILE: "comparison of runbooks"}
+_PAGE_FILE_BY_KIND = {
+    SWEEP: results.PAGE_FILE,
+    "edge search": "edge.html",
+    "comparison of runbooks": runbooks.PAGE_FILE,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class StoredStudy:
+    """Reads the study in a folder. `kind` names it in messages, such as "edge search"."""
+
+    folder: Path
+    kind: str
+
+    @classmethod
+    def find(cls, folder: Path) -> Self | None:
+        """Return the study in a folder, or None if the folder has none."""
+        # `Path.is_file` raises an error for a folder that cannot be read.
+        if not os.path.isfile(folder / PLAN_FILE):  # noqa: PTH113
+            return None
+
+        kinds = [kind for file, kind in _KIND_BY_RESULT_FILE.items() if (folder / file).is_file()]
+        return cls(folder, kinds[0] if kinds else SWEEP)
+
+    @property
+    def page_file(self) -> Path:
+        return self.folder / _PAGE_FILE_BY_KIND[self.kind]
+
+    def plan(self) -> StudyPlan:
+        """Return the arguments of the study's command, or raise `Refused`."""
+        try:
+            stored = PlanRecord.read(self.folder / PLAN_FILE).arguments
+            return StudyPlan(
+                stored["experiment"],
+                changes=tuple(stored["changes"]),
+                varied=tuple(stored["varied"]),
+                seed=stored["seed"],
+                world=stored["world"],
+                arms=tuple(stored["arms"]),
+            )
+        except (OSError, *DAMAGED_RECORD_ERRORS) as error:
+            raise self._cannot_show(f"its {PLAN_FILE} cannot be read: {error}") from error
+
+    def page(self) -> str:
+        """Return the study's page.
+
+        Raises:
+            Refused: the page is missing, and cannot be rendered again.
+        """
+        if self.page_file.is_file():
+            return self.page_file.read_text(encoding="utf-8", errors="replace")
+        if self.kind != SWEEP:
+            raise self._cannot_show(f"its {self.page_file.name} is missing")
+        return self._render_sweep(self._read_sweep())
+
+    def _read_sweep(self) -> Study:
+        plan = self.plan()
+        try:
+            stored = PlanRecord.read(self.folder / PLAN_FILE).experiments or {}
+            experiments = {
+                variant: Experiment.model_validate_json(json.dumps(stored[variant.title]))
+                for variant in parse_variants(plan.varied, plan.arms)
+            }
+        except DAMAGED_RECORD_ERRORS as error:
+            cause = f"its page is missing, and {PLAN_FILE} has no valid experiments"
+            raise self._cannot_show(cause) from error
+        return Study("sweep", self.folder, plan, experiments)
+
+    def _render_sweep(self, study: Study) -> str:
+        plan = study.plan
+
+        def read(run: PlannedRun) -> list[Attempt]:
+            if plan.is_simulated:
+                return AttemptStore(study).read(run)
+            return read_attempts(self.folder / run.folder_name, f"round {run.round}", run.round)
+
+        runs = []
+        for number in self._round_numbers():
+            runs += [PlannedRun(number, variant) for variant in study.experiments]
+
+        attempts = results.attempts_by_variant(study, runs, read)
+        return render_page(
+            plan.experiment,
+            plan.changes,
+            plan.variant_columns,
+            attempts,
+            simulated=plan.is_simulated,
+        )
+
+    def _round_numbers(self) -> list[int]:
+        """Return the rounds that have begun. The name of a run begins with its round."""
+        prefixes = {
+            run_name(path).removesuffix(".json").split("-")[0] for path in self.folder.iterdir()
+        }
+        return sorted(int(prefix) for prefix in prefixes if prefix.isdecimal())
+
+    def _cannot_show(self, cause: str) -> Refused:
+        advice = "repeat its command, which keeps the finished runs"
+        return Refused(f"show the {self.kind} in {self.folder}", cause, advice)
