@@ -18,7 +18,7 @@ from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.errors import Refused
 from lab.core.stored import find_stored
-from lab.history.history import HISTORY_FILE, History
+from lab.history.history import HISTORY_FILE, LOGS_FOLDER, History
 from lab.live.console import LabConsole
 from lab.report.diff.page import format_diff_text, render_diff_page
 from lab.report.diff.sides import AlignedRun, align_run
@@ -32,7 +32,7 @@ from lab.report.fix_effect import (
     conclusion_lines,
     suggested_commands,
 )
-from lab.report.folder import read_and_judge, read_header
+from lab.report.folder import name_run, read_and_judge, read_header
 from lab.report.run.control import find_control_run
 from lab.report.run.limit_lines import limit_lines
 from lab.report.run.outcome import headline
@@ -71,8 +71,7 @@ class JudgedRun(StoredResult):
 
     @classmethod
     def listing(cls, folder: Path) -> Listing:
-        is_simulated = read_header(folder).get("world") == "simulated"
-        label = "simulated" if is_simulated else ""
+        label = name_run(read_header(folder))
 
         try:
             verdict = Verdict.from_json((folder / _VERDICT_FILE).read_text(encoding="utf-8"))
@@ -104,7 +103,10 @@ class JudgedRun(StoredResult):
 
     def page(self) -> str:
         control = find_control_run(self.folder, self.history)
-        return render_report(self.history, self.verdict, control, self.fix_effect())
+        log_names = {file.stem for file in (self.folder / LOGS_FOLDER).glob("*.log")}
+        fix = self.fix_effect()
+        diff_command = fix.diff_command(self.folder) if fix else None
+        return render_report(self.history, self.verdict, control, fix, log_names, diff_command)
 
     def fix_effect(self) -> FixEffect | None:
         """Read the comparison that `--fix` stored. Return None if it is missing or damaged."""
@@ -206,6 +208,9 @@ class JudgedRun(StoredResult):
             notes.append(f"to repeat the actions: --runbook {quote(str(runbook))}")
 
         steps = [(f"lab report {folder} --open", "see the charts")]
+        effect = self.fix_effect()
+        if effect and (diff_command := effect.diff_command(self.folder)):
+            steps.append((diff_command, "see both runs side by side"))
         if any(link.status == "fired" for link in self.verdict.links):
             steps.append((f"lab why {folder}", "see what caused each link"))
 

@@ -162,8 +162,8 @@ def export(run: RunFolderArgument, form: FormatOption, out: ExportFolderOption =
     """Export a stored run to another format.
 
     junit: build servers. openmetrics: Prometheus, with a Grafana dashboard. parquet: pandas,
-    polars, DuckDB. csv: everything else. chaostoolkit: experiment and journal. A shipper test has
-    junit and csv.
+    polars, DuckDB. csv: everything else. chaostoolkit: experiment and journal. svg, png: the
+    report's overview. A shipper test has junit and csv.
     """
     folder = out or run / form
     files = open_result(run).export(form)

@@ -3,6 +3,7 @@
 A missing value (None) is shown as a dash, never as 0.
 """
 
+import re
 from collections.abc import Sequence
 
 from lab.core.requests import TIMEOUT_MS
@@ -104,6 +105,11 @@ def offset(value_s: float | None, decimals: int = 0) -> str:
     if round(value_s, decimals) == 0:
         return f"{0:.{decimals}f}{NBSP}s"
     return f"{value_s:+.{decimals}f}{NBSP}s"
+
+
+def strip_invalid_xml_characters(text: str) -> str:
+    """Remove most control characters and halves of surrogate pairs, which XML 1.0 forbids."""
+    return re.sub(r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]", "", text)
 
 
 def long_duration(duration_s: float) -> str:

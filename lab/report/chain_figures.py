@@ -29,30 +29,33 @@ class Figure:
         unit: a unit of `lab.core.formatting.number`.
         of: reads the value from a verdict. None means unknown, and infinity means that the
             measured state outlasted the run.
+        outlasted: the words for infinity on a page.
     """
 
     title: str
     name: str
     unit: str
     of: Callable[[Verdict], float | None]
+    outlasted: str = "not before the run ended"
 
 
-def format_figure(value: float | None, unit: str) -> str:
-    """Format the value of a figure. Infinity is shown as "not seen"."""
+def format_figure(value: float | None, unit: str, outlasted: str = "not seen") -> str:
+    """Format the value of a figure. Infinity is shown as `outlasted`."""
     if value is not None and math.isinf(value):
-        return "not seen"
+        return outlasted
     return number(value, unit)
 
 
-def format_median(median: MedianWithInterval | None, unit: str) -> str:
+def format_median(median: MedianWithInterval | None, unit: str, outlasted: str = "not seen") -> str:
     """Return "40 s (12 s to 95 s)", only "40 s" if both ends are equal, or a dash for None."""
     if median is None:
         return number(None)
 
-    middle = format_figure(median.middle, unit)
+    text_of = partial(format_figure, unit=unit, outlasted=outlasted)
+    middle = text_of(median.middle)
     if median.low == median.high:
         return middle
-    return f"{middle} ({format_figure(median.low, unit)} to {format_figure(median.high, unit)})"
+    return f"{middle} ({text_of(median.low)} to {text_of(median.high)})"
 
 
 def field_at_path(part: Any, path: str) -> Any:
@@ -208,7 +211,7 @@ _DELAY_FIGURES = (
         unit="answer ms",
         path="requests.users.after_steady.latency_ms_p99",
     ),
-    Figure("logs behind for", "logs_behind_s", "s", _logs_behind_s),
+    Figure("logs behind for", "logs_behind_s", "s", _logs_behind_s, "still behind at the end"),
 )
 
 COST_FIGURES = (*_DELAY_FIGURES, LOST_LINES_FIGURE, WAITING_LINES_FIGURE, BACKLOG_GROWTH_FIGURE)

@@ -5,8 +5,11 @@ stands for the runs with the fix and `unfixed` for those without. There is one o
 runs were repeated, and `unfixed` may be empty.
 """
 
+import os
+import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import astuple
+from pathlib import Path
 
 from lab.checkers.links import deploys_failed, lb_down, node_starved, nodes_not_ready
 from lab.checkers.missed_links import LINKS_OF_RETURNING_NODES
@@ -49,6 +52,8 @@ class FixEffect(VerdictPart):
         common_time: compares the two runs if one is shorter.
         setting: says what the lab chose for the fix from a measurement.
         caps: the CPU caps with the fixes and without, if both runs were on kind.
+        unfixed_folder: the folder of the run without the fixes, relative to that of this run. A
+            simulated run without the fixes is not stored.
     """
 
     name: str
@@ -57,6 +62,14 @@ class FixEffect(VerdictPart):
     common_time: CommonTime | None = None
     setting: str = ""
     caps: tuple[CpuCaps | None, ...] = ()
+    unfixed_folder: str | None = None
+
+    def diff_command(self, folder: Path) -> str | None:
+        """Return the command that compares both runs, if the one without the fixes still exists."""
+        if self.unfixed_folder is None:
+            return None
+        unfixed = os.path.normpath(folder / self.unfixed_folder)
+        return shlex.join(["lab", "diff", unfixed, str(folder)]) if Path(unfixed).is_dir() else None
 
 
 def conclusion_lines(

@@ -35,6 +35,7 @@ from lab.checkers.system_cpu import system_cpu_shares
 from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
+from lab.report.run.serving_pods import count_serving_pods
 from lab.report.thin import ChartPoints, downsample, round_for_chart
 
 LineStyle = Literal["line", "dash", "area", "dots", "rings"]
@@ -59,6 +60,8 @@ PLEG_AGE_S_MAX = 180.0
 
 GRACE_PERIOD_S_ON_EXISTING_CLUSTER = 40.0
 """Kubernetes' default is 40 s, and 50 s since 1.32."""
+
+SYSTEM_SERVICES_PANEL = "services"
 
 LATENCY_NOTE = "Log scale. Requests without an answer are shown at their time-out."
 
@@ -405,7 +408,7 @@ def _node_panels(history: History) -> Iterator[Panel]:
 
     title = "CPU of kubelet, runtime and system services"
     note = _system_services_note(history)
-    yield panel("services", title, "cores", "system_services_cpu_cores", note)
+    yield panel(SYSTEM_SERVICES_PANEL, title, "cores", "system_services_cpu_cores", note)
 
     note = "Sum of all pods on a node."
     yield panel("loggers", "CPU of the loggers", "cores", "sidecar_cpu_cores", note)
@@ -474,8 +477,13 @@ def _pod_state_panel(history: History) -> Panel:
         areas.append(ChartLine(state, tone, stacked, "area", own=counts))
 
     evictions = series_line(history, "evictions_total", "evicted so far", "ink")
-    lines = [*reversed(areas), evictions]
-    return Panel("pods", "Pods by state", "pods", lines, "Stacked.", tall=True)
+    serving = ChartLine("serving", "flood", count_serving_pods(history), "dash", windowed=True)
+    lines = [*reversed(areas), evictions, serving]
+    note = (
+        "The areas are stacked, and are Kubernetes' view: it counts no pod of a NotReady node as "
+        "running, although such a pod can still serve."
+    )
+    return Panel("pods", "Pods by state", "pods", lines, note, tall=True)
 
 
 def _stack_samples(points: Series, below: Series) -> list[Sample]:

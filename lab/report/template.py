@@ -35,6 +35,8 @@ SCRIPT_FILES = (
     "numbers.js",
     "log.js",
     "folds.js",
+    "save.js",
+    "fit.js",
 )
 
 

@@ -4,6 +4,7 @@ A *fix* is a change that should prevent the platform's collapse. Its run is comp
 *control*, a run of the same experiment without it, which `control.py` supplies.
 """
 
+import os
 import shlex
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -100,6 +101,7 @@ class FixTest:
             common_time=CommonTime.of(fixed.history, unfixed.history),
             setting=_describe_sidecar_limit(fixed.history),
             caps=(fixed.history.sizing.caps, unfixed.history.sizing.caps),
+            unfixed_folder=os.path.relpath(unfixed.folder, fixed.folder),
         )
 
 

@@ -6,11 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from lab.adapters.site import LocalSite, listen
 from lab.backends.judging import judge_and_report
-from lab.results.routes import ReportSite
-from lab.results.run_index import RunIndex
-from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page
+from tests.browser.pages import NEEDS_CHROMIUM, accessibility_violations, open_page, serve_runs
 from tests.support import histories
 from tests.support.fakes import FakeClock
 
@@ -40,10 +37,8 @@ def replay(tmp_path: Path) -> Iterator[tuple[str, SteppedClock, Path]]:
     story = histories.cascade().asking(title="<img src=x onerror=alert(1)>")
     folder = judge_and_report(histories.store(story.history(), tmp_path / "run")).folder
     clock = SteppedClock()
-    site = LocalSite(ReportSite(RunIndex(tmp_path, clock)).answer, listen(0))
-    threading.Thread(target=site.serve).start()
-    yield f"{site.address}runs/run/replay?speed=1", clock, folder / "report.html"
-    site.close()
+    with serve_runs(tmp_path, clock) as address:
+        yield f"{address}runs/run/replay?speed=1", clock, folder / "report.html"
 
 
 def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
@@ -70,7 +65,7 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
         page.locator("#link-3.active").wait_for()
         assert page.locator("#connection").is_hidden()
         assert page.locator(".box.down .terminating").count() > 0
-        assert page.locator(".big strong").first.inner_text() == "Platform failing"
+        assert page.locator(".big strong").first.inner_text() in ("Nodes NotReady", "Consul slow")
         page.locator("#overview .nodes .down").first.wait_for()
         assert page.evaluate(LAST_POINT) >= 37
         assert accessibility_violations(page) == []
@@ -100,5 +95,33 @@ def test_page_follows_the_run_survives_a_lost_connection_and_ends_as_the_report(
             if "ERR_INTERNET_DISCONNECTED" not in message
         ] == []
         assert page.locator(".chart canvas").count() == page.locator(".chart").count()
+        assert page.get_by_role("link", name="All runs").count() == 1
         with open_page(browser, report.as_uri()) as stored:
             assert page.evaluate(MAIN_TEXT) == stored.evaluate(MAIN_TEXT)
+
+
+HIDDEN_PARTS = """() => {
+  const bottom = (element) => element.getBoundingClientRect().bottom;
+  const clipped = [...document.querySelectorAll(".box :is(.box-name, .pods i, .meter, .count)")].filter(
+    (part) => bottom(part) > Math.min(bottom(part.parentElement), bottom(part.closest(".box")), innerHeight) + 1);
+  const boxesTop = document.querySelector(".boxes").getBoundingClientRect().top;
+  const covered = [...document.querySelectorAll("#overview .lane")].filter((lane) => bottom(lane) > boxesTop);
+  return [...clipped, ...covered].map((part) => part.className);
+}"""
+
+
+@pytest.mark.parametrize(("width", "height"), [(1920, 1080), (1280, 720)])
+def test_large_screen_shows_every_node_and_pod(browser, tmp_path, width, height) -> None:
+    histories.store(histories.cascade().with_platform().history(), tmp_path / "run")
+    clock = SteppedClock()
+    with (
+        serve_runs(tmp_path, clock) as address,
+        open_page(browser, f"{address}runs/run/replay?speed=1#large") as page,
+    ):
+        page.set_viewport_size({"width": width, "height": height})
+        clock.advance(130)
+        page.locator(".box.down .terminating").first.wait_for()
+        page.locator("#overview .nodes .down").first.wait_for()
+
+        assert page.locator(".pods i").count() >= histories.PODS
+        assert page.evaluate(HIDDEN_PARTS) == []

@@ -15,7 +15,8 @@ from lab.report.diff.sides import (
     common_incident_axis,
     overlay_charts,
 )
-from lab.report.diff.tables import build_diff_tables
+from lab.report.diff.tables import build_diff_tables, changed_settings
+from lab.report.folder import name_run
 from lab.report.panels import SUBJECTS, split_off_zero_panels
 from lab.report.run import chain
 from lab.report.run.sentence import summarize_run
@@ -90,6 +91,8 @@ def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
         "diff.html.j2",
         chain.chart_data(axis, axis_label, shades, panels),
         sides=[(run, summarize_run(run.history, run.verdict)) for run in sides],
+        title=_title(first, second),
+        changes=changed_settings(first, second),
         tables=build_diff_tables(first, second),
         marks=link_marks,
         caveat=SINGLE_RUN_CAVEAT,
@@ -104,6 +107,18 @@ def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
         focus=focus,
         focus_ruler=chain.zoomed_ruler(incident, axis),
     )
+
+
+def _title(first: AlignedRun, second: AlignedRun) -> str:
+    """Return a title such as "cascade, without and with kubelet-weight"."""
+    first_name = name_run(first.history.header.fields)
+    second_name = name_run(second.history.header.fields)
+
+    if first_name == second_name:
+        return f"Two runs of {first_name}"
+    if second_name.startswith(f"{first_name} with "):
+        return f"{first_name}, without and{second_name.removeprefix(first_name)}"
+    return f"{first_name}, compared with {second_name}"
 
 
 def _link_bars(

@@ -4,21 +4,21 @@ Each run is a *side* of the comparison. Zero on the *common clock* is the moment
 in each run, or the event that the run has instead.
 """
 
-import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from itertools import groupby
-from pathlib import PurePath
 from typing import NamedTuple
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, peak_value
+from lab.checkers.system_cpu import worst_share_over_time
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
-from lab.core.formatting import join_with_and, short_node
+from lab.core.formatting import short_node
 from lab.history.history import History, Sample
-from lab.report.panels import ChartLine, Panel, build_panels, legend_row
+from lab.report.folder import name_run
+from lab.report.panels import SYSTEM_SERVICES_PANEL, ChartLine, Panel, build_panels, legend_row
 from lab.report.run.chain import STEADY_SHOWN_S, TimeAxis
 from lab.report.run.overview import Overview
 
@@ -49,6 +49,10 @@ class AlignedRun:
     clock: IncidentClock
 
     @property
+    def letter(self) -> str:
+        return self.label.partition(" ")[0]
+
+    @property
     def introduction(self) -> str:
         """Return the line that tells readers which run the label stands for."""
         return f"{self.label}: {self.name}, aligned on {self.clock.event}"
@@ -76,9 +80,9 @@ class _SourceLine(NamedTuple):
 
 @dataclass(frozen=True, slots=True)
 class _OverlaidLines:
-    """Collects the same line from each run."""
+    """Collects the same line from each run, and the panel that it is from by the run's letter."""
 
-    panel: Panel
+    panels: dict[str, Panel] = field(default_factory=dict)
     lines: list[ChartLine] = field(default_factory=list)
     legend: Legend = field(default_factory=list)
 
@@ -94,19 +98,8 @@ def align_run(letter: str, name: str, history: History, verdict: Verdict) -> Ali
         cause = "its steady phase never ended, so it cannot be aligned"
         raise Refused(f"compare {name}", cause, "choose another run")
 
-    label = f"{letter} {history.header['experiment']['name']}"
-    fixes = _fixes_in_command(history)
-    if fixes:
-        label += f" with {join_with_and(fixes)}"
-    if history.is_simulated:
-        label += " (simulated)"
+    label = f"{letter} {name_run(history.header.fields)}"
     return AlignedRun(label, name, history, verdict, times, IncidentClock.from_history(history))
-
-
-def _fixes_in_command(history: History) -> list[str]:
-    """Return the name given to each `--fix`. Of a path, only the last part is kept."""
-    arguments = re.findall(r" --fix[ =]('[^']+'|\S+)", str(history.header.get("command", "")))
-    return [PurePath(argument.strip("'")).name or argument for argument in arguments]
 
 
 def common_axis(sides: Sequence[AlignedRun]) -> TimeAxis:
@@ -152,14 +145,15 @@ def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, Legend]]:
     overlays: dict[tuple[str, str], _OverlaidLines] = {}
     for run, tone in zip(sides, RUN_COLOURS, strict=True):
         for key, (panel, points) in _lines_to_compare(run).items():
-            overlay = overlays.setdefault(key, _OverlaidLines(panel))
+            overlay = overlays.setdefault(key, _OverlaidLines())
+            overlay.panels[run.letter] = panel
             shifted = [Sample(point.at_s - run.origin_s, point.value) for point in points]
             overlay.lines.append(ChartLine(run.label, tone, shifted))
             overlay.legend.append(legend_row(ChartLine(run.label, tone, points), panel, run.times))
 
     charts = []
     for (panel_id, label), overlay in overlays.items():
-        chart = replace(overlay.panel, lines=overlay.lines, tall=False)
+        chart = replace(_shared_panel(overlay.panels), lines=overlay.lines, tall=False)
 
         # A panel with several lines has become several charts, which need their own titles and ids.
         labels = [line_label for source_id, line_label in overlays if source_id == panel_id]
@@ -171,12 +165,29 @@ def overlay_charts(sides: Sequence[AlignedRun]) -> list[tuple[Panel, Legend]]:
     return charts
 
 
+def _shared_panel(panels: Mapping[str, Panel]) -> Panel:
+    """Return the first run's panel. A note or a bound that is not true of both names its run."""
+    (letter, first), *others = panels.items()
+
+    if any(panel.note != first.note for _, panel in others):
+        notes = [f"{letter}: {panel.note}" for letter, panel in panels.items() if panel.note]
+        first = replace(first, note=" ".join(notes))
+    if first.bound and any(panel.bound != first.bound for _, panel in others):
+        value, label = first.bound
+        first = replace(first, bound=(value, f"{letter}: {label}"))
+    return first
+
+
 def _lines_to_compare(run: AlignedRun) -> dict[tuple[str, str], _SourceLine]:
     """Return the lines of the run's report, keyed by the id of their panel and by their label."""
     nodes = {short_node(event["node"]) for event in run.history.events_of("node")}
 
     lines = {}
     for panel in build_panels(run.history):
+        if panel.id == SYSTEM_SERVICES_PANEL:
+            lines[panel.id, "nodes"] = _worst_cpu_share(run, panel)
+            continue
+
         if all(line.label in nodes for line in panel.lines):
             combined = replace(panel, note=f"{panel.note} Maximum of all nodes.".strip())
             maxima = bucket_maxima([line.points for line in panel.lines])
@@ -189,7 +200,14 @@ def _lines_to_compare(run: AlignedRun) -> dict[tuple[str, str], _SourceLine]:
             # The note of a stacked panel is not true of its unstacked values.
             source = panel if line.own is None else replace(panel, note="")
             lines[panel.id, line.label] = _SourceLine(source, line.unstacked_points)
-    return lines
+    return {key: line for key, line in lines.items() if line.points}
+
+
+def _worst_cpu_share(run: AlignedRun, panel: Panel) -> _SourceLine:
+    """Return the line of the most starved node. Here the worst value is the lowest."""
+    note = "The share of their steady use that they got on the worst app node."
+    shares = replace(panel, unit="share", note=note, extreme="low")
+    return _SourceLine(shares, worst_share_over_time(run.history, run.times))
 
 
 def bucket_maxima(lines: Sequence[Series]) -> list[Sample]:

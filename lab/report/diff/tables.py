@@ -36,6 +36,8 @@ as a shipper's command, are compared."""
 _DUPLICATE_SETTINGS = ("settings.workload.", "run.seed")
 """Settings that begin like this repeat the experiment's."""
 
+_FITTED_SETTINGS_PREFIXES = ("settings.calibrated_values.", "settings.corrections.")
+
 
 def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
     """Return all tables that have rows."""
@@ -55,6 +57,30 @@ def build_diff_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
         DiffTable(REQUESTS_TITLE, measured_requests),
     ]
     return [table for table in tables if table.rows]
+
+
+def changed_settings(first: AlignedRun, second: AlignedRun) -> list[DiffRow]:
+    """Return the fields of the experiment that the user changed, and that can change a result."""
+    chosen_by_lab = _fields_chosen_by_lab(first) & _fields_chosen_by_lab(second)
+
+    rows = []
+    for row in _pair_cells(_setting_cells, first, second):
+        group, _, name = row.what.partition(".")
+        is_description = name == "name" or name.startswith("expected.")
+        is_users_choice = group == "experiment" and not is_description and name not in chosen_by_lab
+        if is_users_choice and _is_changed(row):
+            rows.append(row._replace(what=name))
+    return rows
+
+
+def _fields_chosen_by_lab(run: AlignedRun) -> set[str]:
+    """Return the fields of the experiment that the lab fitted to the machine."""
+    fields = set()
+    for path in _setting_cells(run):
+        for prefix in _FITTED_SETTINGS_PREFIXES:
+            if path.startswith(prefix):
+                fields.add(path.removeprefix(prefix))
+    return fields
 
 
 def _pair_cells(

@@ -4,7 +4,6 @@ The file has one test suite, with a test case for each link, limit and shipper, 
 run as a whole. Other results of the lab build their own cases, and use `render_junit_xml`.
 """
 
-import re
 import xml.etree.ElementTree as ET  # conventional name; only used for writing
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -17,6 +16,7 @@ from lab.checkers.order import out_of_order_reasons
 from lab.checkers.result import LinkResult
 from lab.checkers.shippers import ShipperResult
 from lab.checkers.verdict import Verdict
+from lab.core.formatting import strip_invalid_xml_characters
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.run.sentence import summarize_run
 
@@ -28,9 +28,6 @@ _OUTCOMES_BY_LIMIT_STATUS: dict[str, Outcome] = {
     "broken": "failure",
     "unknown": "error",
 }
-
-_INVALID_XML_CHARACTER = r"[^\t\n\r -\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]"
-"""XML 1.0 allows neither most control characters nor halves of surrogate pairs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +108,7 @@ def _unique_names(cases: Sequence[JunitCase]) -> list[str]:
     """Number the names that are repeated, because GitLab keeps only the first case of a name."""
     names: list[str] = []
     for case in cases:
-        name = _strip_invalid_characters(case.name)
+        name = strip_invalid_xml_characters(case.name)
         candidate = name
         number = 1
         while candidate in names:
@@ -124,13 +121,9 @@ def _unique_names(cases: Sequence[JunitCase]) -> list[str]:
 def _strip_invalid_characters_from_tree(root: ET.Element) -> None:
     for element in root.iter():
         if element.text:
-            element.text = _strip_invalid_characters(element.text)
+            element.text = strip_invalid_xml_characters(element.text)
         for name, value in list(element.items()):
-            element.set(name, _strip_invalid_characters(value))
-
-
-def _strip_invalid_characters(text: str) -> str:
-    return re.sub(_INVALID_XML_CHARACTER, "", text)
+            element.set(name, strip_invalid_xml_characters(value))
 
 
 def _format_seconds(seconds: float) -> str:

@@ -8,11 +8,12 @@ from typing import Literal
 
 from lab.report.exports.chaostoolkit import export_chaostoolkit
 from lab.report.exports.columns import export_csv, export_parquet
+from lab.report.exports.images import export_png, export_svg
 from lab.report.exports.junit import export_junit
 from lab.report.exports.openmetrics import export_openmetrics
 from lab.report.exports.stored import ExportedFiles, StoredRun
 
-ExportFormat = Literal["junit", "openmetrics", "parquet", "csv", "chaostoolkit"]
+ExportFormat = Literal["junit", "openmetrics", "parquet", "csv", "chaostoolkit", "svg", "png"]
 
 EXPORTERS_BY_FORMAT: Mapping[ExportFormat, Callable[[StoredRun], ExportedFiles]] = {
     "junit": export_junit,
@@ -20,4 +21,6 @@ EXPORTERS_BY_FORMAT: Mapping[ExportFormat, Callable[[StoredRun], ExportedFiles]]
     "parquet": export_parquet,
     "csv": export_csv,
     "chaostoolkit": export_chaostoolkit,
+    "svg": export_svg,
+    "png": export_png,
 }

@@ -9,9 +9,10 @@ from dataclasses import dataclass
 from typing import Any, NamedTuple
 
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links.link_numbers import STARVATION_LINK
+from lab.checkers.links.link_numbers import CONSUL_LINK, NODE_LOSS_LINK, STARVATION_LINK
 from lab.checkers.result import LinkResult
 from lab.core.formatting import format_minutes_seconds, phase_label, short_node
+from lab.experiments.links import METASTABLE_LINK
 from lab.faults.table import ACTIONS
 from lab.history.history import History
 from lab.report.run.state import RunState
@@ -26,6 +27,13 @@ PHASE_TITLES = {
     "steady": "Steady state",
     "heal": "Healing",
 }
+_ALARM_BY_LINK = {
+    CONSUL_LINK: "Consul slow",
+    NODE_LOSS_LINK: "Nodes NotReady",
+    STARVATION_LINK: "Nodes starving",
+}
+"""These links are named, the worst first, while no service fails. Moved pods and changes in the
+gossip raise no alarm, because they are also how a healthy platform replaces a lost node."""
 _NO_NODE = ""
 
 
@@ -64,16 +72,13 @@ def status_board_context(
     rows = link_rows(links, state.clock)
     fired_rows = [row for row in rows if row["at_s"] is not None]
 
-    phase_left = None
-    planned_s = state.planned_s(state.phase)
-    if planned_s is not None:
-        phase_left = format_minutes_seconds(planned_s - state.phase_elapsed_s)
-
+    # The plan of a phase with an open end grows in steps, so a countdown would jump back.
+    left_s = None if state.has_open_end else state.left_s
     return {
         "alarm": _alarm(links),
         "phase": PHASE_TITLES.get(state.phase, phase_label(state.phase).capitalize()),
-        "phase_left": phase_left,
-        "left": None if state.left_s is None else format_minutes_seconds(state.left_s),
+        "phase_end": _describe_phase_end(state),
+        "left": None if left_s is None else format_minutes_seconds(left_s),
         "progress": _phase_progress(state),
         "faults": _active_faults(state),
         "nodes": shown_nodes,
@@ -83,6 +88,19 @@ def status_board_context(
         "links": rows,
         "latest": max(fired_rows, key=lambda row: row["at_s"], default=None),
     }
+
+
+def _describe_phase_end(state: RunState) -> str | None:
+    """Return words such as "ends in 0:42", or None for a phase without a planned length."""
+    if state.has_open_end and state.phase == "steady":
+        return "continues until the sized nodes have settled"
+    if state.has_open_end:
+        return "has no planned end"
+
+    planned_s = state.planned_s(state.phase)
+    if planned_s is None:
+        return None
+    return f"ends in {format_minutes_seconds(planned_s - state.phase_elapsed_s)}"
 
 
 def link_rows(links: Sequence[LinkResult], clock: IncidentClock) -> list[dict[str, Any]]:
@@ -115,11 +133,9 @@ def _is_firing(result: LinkResult) -> bool:
 def _alarm(links: Sequence[LinkResult]) -> str:
     """Return the words that replace the phase's title while the platform is affected, or ""."""
     firing = {result.link for result in links if _is_firing(result)}
-    if any(link > STARVATION_LINK for link in firing):
+    if any(link > CONSUL_LINK and link != METASTABLE_LINK for link in firing):
         return "Platform failing"
-    if STARVATION_LINK in firing:
-        return "Nodes starving"
-    return ""
+    return next((alarm for link, alarm in _ALARM_BY_LINK.items() if link in firing), "")
 
 
 def _phase_progress(state: RunState) -> list[dict[str, Any]]:

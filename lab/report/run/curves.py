@@ -18,6 +18,16 @@ from lab.report.thin import downsample
 LATENCY_TICKS_MS = (1, 10, 100, 1000, 10_000)
 """Every run has this scale, which ends at the time-out, so that a calm run looks calm."""
 
+Corner = tuple[float, float]
+"""A position and a height."""
+
+
+class Paths(NamedTuple):
+    """Holds the SVG paths of a curve, and of the area below it."""
+
+    line: str
+    area: str
+
 
 class ThresholdLine(NamedTuple):
     """Asks for a labelled line at a value, which is in the unit of the curve's samples."""
@@ -39,7 +49,7 @@ class Curve:
 
     Args:
         tone: the curve's colour in the style sheet.
-        line, area: the paths of the curve, and of the area below it.
+        stretches: the corners of the curve, which has a gap between two stretches.
         ticks: the grid lines.
         threshold: the line of a bound.
         steady: the line of the steady value. It can lie above a curve whose windows are shorter
@@ -48,12 +58,23 @@ class Curve:
     """
 
     tone: str
-    line: str
-    area: str
+    stretches: Sequence[Sequence[Corner]]
     ticks: Sequence[Level]
     threshold: Level | None = None
     steady: Level | None = None
     red_side: Literal["above", "below"] | None = "above"
+
+    def paths(self, width: float = 100, height: float = 100) -> Paths:
+        """Return the paths for a box of this size."""
+        line = ""
+        area = ""
+        for stretch in self.stretches:
+            corners = [(round(x * width / 100, 2), round(y * height / 100, 2)) for x, y in stretch]
+            path = "L".join(f"{x:g} {y:g}" for x, y in corners)
+            first_x, _ = corners[0]
+            line += f"M{path}h0"  # With the empty segment, a single sample is drawn as a dot.
+            area += f"M{first_x:g} {height:g}L{path}V{height:g}Z"
+        return Paths(line, area)
 
 
 def linear_curve(
@@ -73,8 +94,7 @@ def linear_curve(
     tick_values = [1.0] if round_top == 1 else [round_top, round_top / 2]
     ticks = [Level(height_of(value), number(value, unit)) for value in tick_values]
     bound = Level(height_of(threshold.value), threshold.label) if threshold else None
-    line, area = _line_and_area(points, time, height_of)
-    return Curve(tone, line, area, ticks, bound)
+    return Curve(tone, _stretches(points, time, height_of), ticks, bound)
 
 
 def latency_curve(
@@ -88,8 +108,7 @@ def latency_curve(
     if steady_ms:
         steady = Level(_latency_height(steady_ms), f"steady {number(steady_ms, 'ms')}")
 
-    line, area = _line_and_area(points, time, _latency_height)
-    return Curve("ink", line, area, ticks, bound, steady)
+    return Curve("ink", _stretches(points, time, _latency_height), ticks, bound, steady)
 
 
 def _round_up(value: float) -> float:
@@ -106,15 +125,14 @@ def _percent_from_top(share: float) -> float:
     return round(100 * (1 - min(max(share, 0.0), 1.0)), 1)
 
 
-def _line_and_area(
+def _stretches(
     points: Series, time: TimeAxis, height_of: Callable[[float], float]
-) -> tuple[str, str]:
-    """Return the paths of the line and of the area below it. A missing sample leaves a gap."""
+) -> list[list[Corner]]:
+    """Return the corners of the curve. A missing sample ends a stretch."""
     times_s, values = downsample(points, time.begin_s, time.end_s)
     samples = zip(times_s, values, strict=True)
 
-    line = ""
-    area = ""
+    stretches = []
     for _, stretch in groupby(samples, key=lambda sample: sample[1] is None):
         corners = [
             (round(time.percent_at(at_s), 2), height_of(value))
@@ -122,8 +140,5 @@ def _line_and_area(
             if value is not None
         ]
         if corners:
-            path = "L".join(f"{x:g} {y:g}" for x, y in corners)
-            first_x, _ = corners[0]
-            line += f"M{path}h0"  # With the empty segment, a single sample is drawn as a dot.
-            area += f"M{first_x:g} 100L{path}V100Z"
-    return line, area
+            stretches.append(corners)
+    return stretches

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import pairwise
-from typing import Any
+from typing import Any, Self
 
 from lab.checkers.consul_latency import worst_p99_chart
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
@@ -42,21 +42,22 @@ from lab.checkers.series import (
     samples_after_steady,
 )
 from lab.checkers.system_cpu import worst_share_over_time
-from lab.core.formatting import NBSP, number, offset, short_node
+from lab.checkers.verdict import Verdict
+from lab.core.formatting import NBSP, number, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
 from lab.history.pod_changes import is_eviction
 from lab.report.key_figures import KeyFigures
-from lab.report.run.chain import TimeAxis, shaded_periods
+from lab.report.run.chain import TimeAxis, incident_axis, run_time_axis, shaded_periods
 from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
+from lab.report.run.request_bars import SlowRequests, request_bars, slow_latency_ms
 from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import (
     Period,
     State,
     Strip,
-    StripPart,
     moment_parts,
     period_parts,
     sampled_periods,
@@ -66,8 +67,6 @@ NODE_STRIPS_MAX = 12
 """The strips of this many nodes fit on the first screen. A larger cluster gets a curve."""
 CROSS_WIDTH_PERCENT = 1.6
 """Failed deploys that are closer than this share one cross, with their number."""
-REQUEST_BARS = 100
-"""The axis is divided into this many bars of requests, which leaves each 3 pixels on a phone."""
 
 _SEALED = State("warning", "an instance sealed")
 _UP = State("up", "up")
@@ -75,7 +74,10 @@ _UP = State("up", "up")
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """Shows one subject. `note` explains the key `figure`, which is red if `is_bad`."""
+    """Shows one subject.
+
+    `note` explains the key `figure`, which is red if `is_bad`, and amber if it only `is_slow`.
+    """
 
     name: str
     title: str
@@ -84,6 +86,7 @@ class Row:
     note: str = ""
     strips: list[Strip] = field(default_factory=list)
     curve: Curve | None = None
+    is_slow: bool = False
 
 
 @dataclass(frozen=True)
@@ -109,6 +112,21 @@ class Overview:
     until_s: float
     backlog_scale_bytes: float = 0.0
     limits: Sequence[LimitResult] = ()
+
+    @classmethod
+    def of_judged_run(cls, history: History, verdict: Verdict) -> Self:
+        """Return the overview from shortly before the first fault to the end of the run."""
+        times = RunTimes.from_history(history)
+        whole = run_time_axis(history, times)
+        return cls(
+            history,
+            verdict.as_measured().links,
+            verdict.requests,
+            IncidentClock.from_history(history),
+            incident_axis(whole, times),
+            whole.end_s,
+            limits=verdict.limits,
+        )
 
     @cached_property
     def rows(self) -> list[Row]:
@@ -360,12 +378,23 @@ class Overview:
             # The users' requests are recorded only when a run ends.
             return self._probe_requests_row()
 
-        failed = self._figures.requests_failed
-        figure = _failed_of(failed, self._figures.requests)
-        # The bars show only failures, so slow answers would otherwise look healthy.
-        note = f"p99 {self._figures.describe_users_p99()}" if failed == 0 else ""
-        bars = self._failure_bars(requests)
-        return Row("requests", "Users' requests", figure, bool(failed), note, [bars])
+        figures = self._figures
+        slow = None
+        if figures.requests_ms_p99_steady is not None:
+            latencies = self._on_axis(self.history.samples("request_latency_ms"))
+            slow = SlowRequests(latencies, slow_latency_ms(figures.requests_ms_p99_steady))
+
+        failures = _failed_of(figures.requests_failed, figures.requests)
+        bars = request_bars(requests, self.time, self.until_s, slow)
+        row = Row("requests", "Users' requests", failures, strips=[bars])
+
+        if figures.requests_failed != 0:
+            return replace(row, is_bad=bool(figures.requests_failed))
+        if slow and (figures.requests_ms_p99 or 0) >= slow.slow_ms:
+            figure = f"slow: p99 {number(figures.requests_ms_p99, 'answer ms')}"
+            note = f"{number(figures.requests_ms_p99_steady, 'answer ms')} at rest; {failures}"
+            return replace(row, figure=figure, note=note, is_slow=True)
+        return replace(row, note=f"p99 {figures.describe_users_p99()}")
 
     def _probe_requests_row(self) -> Row | None:
         answers = self._on_axis(attempted_samples(self.history, "lb_answer_ms"))
@@ -375,26 +404,8 @@ class Overview:
         requests = [Sample(answer.at_s, answer.value is None) for answer in answers]
         failed = _count_failed(requests)
         figure = _failed_of(failed, len(requests))
-        bars = self._failure_bars(requests)
+        bars = request_bars(requests, self.time, self.until_s)
         return Row("requests", "Probe's requests", figure, bool(failed), strips=[bars])
-
-    def _failure_bars(self, requests: Series) -> Strip:
-        """Return a strip with bars for the share of requests that failed, which have value 1."""
-        width = 100 / REQUEST_BARS
-        requests_by_x = defaultdict(list)
-        for request in requests:
-            x = self.time.percent_at(request.at_s) // width * width
-            requests_by_x[min(x, 100 - width)].append(request)
-
-        background = sampled_periods(requests, lambda _: State("up", "requests"), self.until_s)
-        parts = period_parts(background, self.time)
-        for x, sent in requests_by_x.items():
-            if failed := _count_failed(sent):
-                when = offset(sent[0].at_s - self.time.origin_s)
-                tooltip = f"{_failed_of(failed, len(sent))} at {when}"
-                height = round(100 * failed / len(sent), 1)
-                parts.append(StripPart("down", tooltip, x, width, height))
-        return Strip("", parts)
 
     def _deploys_row(self) -> Row | None:
         deploys = self._on_axis(started_deploys(self.history))

@@ -5,8 +5,9 @@ progress gets the same page, without the parts that need a verdict. The page has
 *whole* run for the charts, and the *focus* on the incident for the overview and the chain.
 """
 
+import base64
 import zlib
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
@@ -26,8 +27,10 @@ from lab.report.run.board import link_rows, status_board_context
 from lab.report.run.chain import TimeAxis
 from lab.report.run.control import ControlRun
 from lab.report.run.extra_sentences import extra_sentences
+from lab.report.run.failure import failure_reasons, with_link_title
 from lab.report.run.outcome import headline, plain_outcome
 from lab.report.run.overview import Overview
+from lab.report.run.overview_image import render_overview_svg
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
 from lab.report.run.sentence import reason_instead_of_summary, summary_below_headline
@@ -37,6 +40,8 @@ from lab.report.template import render_template
 
 LIVE_OVERVIEW_STEP_S = 60
 """A live overview grows in steps of this length, so that the future takes little room."""
+TOP_REASONS_MAX = 4
+"""With this many reasons, the overview still fits on the first page. The others follow below."""
 _STORED_RUN_SECTIONS = ("fix", "recovery", "shippers", "clusters", "control", "moves", "log")
 
 
@@ -45,10 +50,14 @@ def render_report(
     verdict: Verdict,
     control: ControlRun | None = None,
     fix: FixEffect | None = None,
+    log_names: Collection[str] = (),
+    diff_command: str | None = None,
 ) -> str:
     """Render the page of a judged run, deterministically.
 
     `control` is the run without its faults, and `fix` compares it with the run without its fixes.
+    `log_names` are the services whose logs are in the run's folder, and `diff_command` compares the
+    run with the one without its fixes.
 
     Raises:
         Refused: the history has no opening event.
@@ -58,7 +67,7 @@ def render_report(
     whole = chain.run_time_axis(history, times)
     focus = chain.incident_axis(whole, times)
     timeline = _timeline_context(history, verdict.links, clock, whole, focus)
-    measured = verdict.as_measured().links
+    overview = Overview.of_judged_run(history, verdict)
 
     charts, zeros = split_off_zero_panels(build_panels(history), whole.begin_s, whole.end_s)
     neighbour_charts = _neighbour_panels(history) if verdict.evidence.neighbour else []
@@ -74,19 +83,20 @@ def render_report(
         verdict=verdict,
         clock=clock,
         timeline=timeline,
-        overview=Overview(
-            history, measured, verdict.requests, clock, focus, whole.end_s, limits=verdict.limits
-        ),
+        overview=overview,
+        image_url=_svg_url(render_overview_svg(overview, verdict)),
         link_list=link_rows(verdict.links, clock),
         shippers=shippers.shipper_rows(verdict.shippers, whole),
         deployment_notes=shippers.deployment_notes(history),
         clusters=clusters.cluster_columns(radius, whole) if radius else [],
         control=control,
         fix=_fix_context(fix, verdict, simulated=history.is_simulated) if fix else None,
+        diff_command=diff_command,
         recovery=recovery_context(history, verdict),
         moves=pod_moves_context(history, focus),
         log=log[: kube_log.ROWS_MAX],
         log_total=len(log),
+        log_names=log_names,
         event_marks=kube_log.event_marks_by_node(log, whole),
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
         subjects=SUBJECTS,
@@ -98,17 +108,25 @@ def render_report(
     )
 
 
+def _svg_url(svg: str) -> str:
+    return f"data:image/svg+xml;base64,{base64.b64encode(svg.encode()).decode()}"
+
+
 def _text_context(history: History, verdict: Verdict) -> dict[str, Any]:
     """Return the template variables that tell the result in words."""
+    top_reasons = failure_reasons(verdict)[:TOP_REASONS_MAX]
     first_reason = reason_instead_of_summary(history, verdict)
-    reasons = [reason for reason in verdict.reasons if reason != first_reason]
+    if first_reason and first_reason not in top_reasons:
+        top_reasons.insert(0, first_reason)
+    reasons = [reason for reason in verdict.reasons if reason not in top_reasons]
+
     stopped_early = was_stopped_early(history)
     is_still_down = verdict.metastable.verdict and verdict.metastable.recovered_at_s is None
     return {
         "headline": headline(verdict),
         "outcome": plain_outcome(verdict),
         "sentence": summary_below_headline(history, verdict),
-        "first_reason": first_reason,
+        "top_reasons": [with_link_title(reason, verdict) for reason in top_reasons],
         "reasons": [reason for reason in reasons if not _is_in_a_table(reason)],
         "stopped_early": stopped_early,
         "stayed_down": is_still_down and not stopped_early,
@@ -277,6 +295,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
         overview=run.overview,
+        image_url=None,
         subjects=SUBJECTS,
         zero_sentences={},
         event_marks=None,

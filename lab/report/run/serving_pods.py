@@ -1,4 +1,4 @@
-"""Counts the pods that can serve requests, for the overview.
+"""Counts the pods that can serve requests, for the overview and the chart of pods.
 
 Kubernetes' own count leaves out the pods of a NotReady node, although they serve until the node
 returns. This count therefore replays the events of the pods and of their Consul agents:
@@ -13,13 +13,17 @@ The agents matter because a starved kubelet reports both changes much later than
 from collections import deque
 from heapq import merge
 
+from lab.checkers.series import peak_value
 from lab.core.agents import pod_of_member
 from lab.history.history import Event, History, Sample
 from lab.history.planned_losses import PlannedLoss, find_node_stops
 
 
 def count_serving_pods(history: History) -> list[Sample]:
-    """Return the count at each sample of `pods_running`. A missing sample stays missing."""
+    """Return the count at each sample of `pods_running`. A missing sample stays missing.
+
+    The result is empty if most pods have no events, as in a large simulated run.
+    """
     pod_events = history.events_of("pod")
     agent_events = history.events_of("member_change")
     upcoming = deque(merge(pod_events, agent_events, key=lambda event: event.seq))
@@ -34,7 +38,9 @@ def count_serving_pods(history: History) -> list[Sample]:
 
         count = None if sample.value is None else pods.count(stopped_nodes)
         counts.append(Sample(sample.at_s, count))
-    return counts
+
+    running_max = peak_value(history.samples("pods_running")) or 0
+    return counts if (peak_value(counts) or 0) > running_max / 2 else []
 
 
 def _nodes_stopped_at(stops: list[PlannedLoss], at_s: float) -> set[str]:

@@ -137,6 +137,13 @@ class RunState:
         return self.at_s - self.begun.get(self.phase, 0.0)
 
     @property
+    def has_open_end(self) -> bool:
+        """Return whether the phase is a steady one that sizing has lengthened, or is held."""
+        if self.phase == "steady":
+            return self.planned_s("steady") != self.experiment.get("steady_s")
+        return self.phase == "recovery" and bool(self.experiment.get("hold"))
+
+    @property
     def left_s(self) -> float | None:
         """Return the time to the planned end; None before the steady phase and after the run."""
         phases, end_s = self.phase_schedule()

@@ -14,6 +14,9 @@ from lab.report.run.chain import name_preceding_link
 Settings = list[tuple[str, str]]
 """Dotted names with their values as text: `[("workload.pods", "40")]`."""
 
+_ROUNDING_S = 0.05
+"""The table shows times to a tenth of a second."""
+
 
 def link_table_row(
     result: LinkResult, links: Sequence[LinkResult], causes: Sequence[Event], origin_s: float
@@ -28,6 +31,9 @@ def link_table_row(
     if result.lag_s is not None and result.link != METASTABLE_LINK:
         lag = seconds(result.lag_s)
         lag_from = f"after {name_preceding_link(result, links)}"
+
+    # A link dates from its onset, so the sample that proves it can be later, and is no cause.
+    earlier = [event for event in causes if event.at_s <= (result.fired_at_s or 0) + _ROUNDING_S]
 
     is_still_down = result.status == "fired" and result.recovered_at_s is None
     steady = result.steady
@@ -44,7 +50,7 @@ def link_table_row(
         "peak": format_peak(result),
         "back": "not seen" if is_still_down else format_time(result.recovered_at_s),
         "reason": result.reason.replace("cascade-lab-", ""),
-        "path": [(event.seq, format_time(event.at_s), describe_event(event)) for event in causes],
+        "path": [(event.seq, format_time(event.at_s), describe_event(event)) for event in earlier],
     }
 
 

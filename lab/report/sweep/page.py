@@ -148,12 +148,14 @@ def lay_out_plot(figure: Figure, attempts: AttemptsByVariant) -> dict[str, Any] 
         return None
 
     finite = [value for value in numbers if not math.isinf(value)]
-    maximum = max(finite, default=0.0) or 1.0
+    maximum = max(finite, default=0.0)
     rows = [
-        _lay_out_variant(variant_title(values), runs, maximum, figure.unit)
+        _lay_out_variant(variant_title(values), runs, maximum, figure)
         for values, runs in plotted.items()
     ]
-    return {"title": figure.title, "maximum": number(maximum, figure.unit), "rows": rows}
+    # Without a finite value above zero, the plot has no scale.
+    scale = f"scale up to {number(maximum, figure.unit)}" if maximum else None
+    return {"title": figure.title, "scale": scale, "rows": rows}
 
 
 def _plotted_runs(figure: Figure, attempts: Sequence[Attempt]) -> list[_PlottedRun]:
@@ -166,13 +168,13 @@ def _plotted_runs(figure: Figure, attempts: Sequence[Attempt]) -> list[_PlottedR
 
 
 def _lay_out_variant(
-    title: str, runs: Sequence[_PlottedRun], maximum: float, unit: str
+    title: str, runs: Sequence[_PlottedRun], maximum: float, figure: Figure
 ) -> dict[str, Any]:
     """Return a dot for each run, the median, and the median's interval as start and width."""
     dots = []
     for attempt, value in runs:
         x = _x_percent(value, maximum)
-        label = f"{attempt.name}: {format_figure(value, unit)}"
+        label = f"{attempt.name}: {format_figure(value, figure.unit, figure.outlasted)}"
         dots.append({"x": x, "open": math.isinf(value), "label": label, "href": attempt.href})
 
     median = median_with_interval([run.value for run in runs])
@@ -182,7 +184,7 @@ def _lay_out_variant(
         band = (start, round(_x_percent(median.high, maximum) - start, 2))
         middle = _x_percent(median.middle, maximum)
 
-    label = format_median(median, unit)
+    label = format_median(median, figure.unit, figure.outlasted)
     return {"arm": title, "dots": dots, "band": band, "middle": middle, "label": label}
 
 
@@ -190,4 +192,4 @@ def _x_percent(value: float, maximum: float) -> float:
     """Return a value's position in percent of the plot's width."""
     if math.isinf(value):
         return 100.0
-    return round(_LARGEST_VALUE_PERCENT * value / maximum, 2)
+    return round(_LARGEST_VALUE_PERCENT * value / maximum, 2) if maximum else 0.0

@@ -132,6 +132,17 @@ def test_the_first_fix_makes_the_run_without_it_and_later_ones_reuse_its_caps(la
 
 
 @pytest.mark.slow
+def test_terminal_and_report_of_a_fix_lead_to_the_diff_while_both_runs_exist(lab, runs):
+    assert "lab diff runs/0 runs/1" in lab("run", "cascade", "--fix", "rsyslog").text
+    assert "<code>lab diff runs/0 runs/1</code>" in Path("runs/1/report.html").read_text(
+        encoding="utf-8"
+    )
+
+    shutil.rmtree("runs/0")
+    assert "lab diff" not in lab("judge", "runs/1").text
+
+
+@pytest.mark.slow
 def test_another_quota_multiple_reuses_the_run_without_the_fix_and_the_simulator_refuses_a_quota(
     lab, runs
 ):

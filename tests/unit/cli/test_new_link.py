@@ -105,9 +105,9 @@ def test_the_report_and_every_export_have_it(run: Path) -> None:
     exported = {
         form: any(b"Disks fill up" in file for file in export(stored).values())
         for form, export in EXPORTERS_BY_FORMAT.items()
-        if form != "parquet"
+        if form not in ("parquet", "svg", "png")
     }
-    assert all(exported.values()), exported  # parquet has no links
+    assert all(exported.values()), exported  # Parquet and the overview have no links.
 
 
 @pytest.mark.parametrize("name", ["held", "recorded", "example"])

@@ -54,7 +54,7 @@ def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> 
 
 def test_a_failing_platform_is_not_titled_by_its_phase_and_the_overview_grows() -> None:
     parts = update(replayed(after_s=200)[0])["parts"]
-    assert "Platform failing observation phase ends in" in text(parts)
+    assert "Consul slow observation phase ends in" in text(parts)
     assert "seconds from Kafka&#39;s return" in parts.partition('id="overview"')[2]
     assert "4 became NotReady" in parts
 

@@ -91,7 +91,11 @@ def test_the_last_phase_does_not_promise_a_recovery():
 
 @pytest.mark.parametrize(
     ("story", "badge"),
-    [(cascade, "run passed"), (CASES[2][0], "run did not pass"), (unknown, "run inconclusive")],
+    [
+        (cascade, "failure reproduced"),
+        (CASES[2][0], "run did not pass"),
+        (unknown, "run inconclusive"),
+    ],
 )
 def test_the_badges_do_not_repeat_the_headline(story, badge):
     badges = re.findall(r'<b class="badge[^>]*>([^<]*)', render_report(*story().judged()))

@@ -98,7 +98,7 @@ def test_the_backends_row_gives_their_low(least, figure, is_bad):
 
 def heights(curve):
     """Return the heights of a curve in percent from the top, in order of time."""
-    return [float(height) for height in re.findall(r" ([\d.]+)", curve.line)]
+    return [float(height) for height in re.findall(r" ([\d.]+)", curve.paths().line)]
 
 
 def with_system_cpu(story, least_cores):
@@ -209,7 +209,7 @@ def test_a_large_cluster_has_a_curve_of_its_lost_nodes():
         story.add(155, "node", node=f"extra{number}", ready="Unknown")
     row = row_of(story, "nodes")
     assert NODE_STRIPS_MAX < 20
-    assert (row.figure, row.strips, row.curve.line) == (
+    assert (row.figure, row.strips, row.curve.paths().line) == (
         "10 became NotReady",
         [],
         "M0 100L50 100L50 50L100 50h0",
@@ -219,7 +219,7 @@ def test_a_large_cluster_has_a_curve_of_its_lost_nodes():
 @pytest.mark.parametrize(("story", "is_slow"), [(cascade, True), (baseline, False)])
 def test_consuls_curve_passes_its_threshold_only_if_the_link_fired(story, is_slow):
     row = row_of(story(), "consul")
-    highest = min(float(height) for height in re.findall(r" ([\d.]+)", row.curve.line))
+    highest = min(float(height) for height in re.findall(r" ([\d.]+)", row.curve.paths().line))
     assert (row.is_bad, highest < row.curve.threshold[0]) == (is_slow, is_slow)
 
 
@@ -237,7 +237,7 @@ def test_slow_reads_at_the_servers_alone_raise_the_curve():
         baseline().during("consul_read_ms", "servers", (100, 150), 1000, 2), "consul"
     ).curve
     assert (
-        min(float(height) for height in re.findall(r" ([\d.]+)", curve.line)) == 25
+        min(float(height) for height in re.findall(r" ([\d.]+)", curve.paths().line)) == 25
     )  # The scale has four decades.
 
 
@@ -245,7 +245,7 @@ def test_the_noise_of_a_calm_backlog_stays_at_the_bottom():
     assert (
         min(
             float(height)
-            for height in re.findall(r" ([\d.]+)", row_of(baseline(), "logs").curve.line)
+            for height in re.findall(r" ([\d.]+)", row_of(baseline(), "logs").curve.paths().line)
         )
         > 80
     )

@@ -208,7 +208,7 @@ def test_the_page_names_arms_and_links_to_their_reports(is_simulated: bool) -> N
             "poison, 2 variants compared",
             "steady_s=20",
             "&lt;new&gt;",
-            '"a.html" title="round 1: not seen"',
+            '"a.html" title="round 1: not before the run ended"',
         )
     )
     assert 'style="--share:1.0">1 of 1<small>2\u2013100 %</small></td><td>-</td>' in page
