@@ -295,11 +295,13 @@ def test_another_environment_keeps_its_packages(office, cache_with_uv, settings)
     shutil.copytree(office.checkout, other)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", other / ".venv"], check=True)
     (packages,) = other.glob(".venv/lib/*/site-packages")
-    with zipfile.ZipFile(io.BytesIO(wheel("mine", "1", {}))) as archive:
-        archive.extractall(packages)
+    # With the locked package in place, `uv sync` needs no download before it deletes.
+    for content in (wheel("mine", "1", {}), WHEELS[LOCKED]):
+        with zipfile.ZipFile(io.BytesIO(content)) as archive:
+            archive.extractall(packages)
 
     ran = office.bootstrap(PIP_FILE | settings, cache_with_uv, options=())
-    assert [path.name for path in packages.iterdir()] == ["mine-1.dist-info"]
+    assert (packages / "mine-1.dist-info").exists()
     assert (ran.returncode, office.installed()) == (0, ["genuine"]), ran.stdout
 
 
