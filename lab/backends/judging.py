@@ -5,7 +5,7 @@ folder, and no cluster. `lab.checkers` makes the verdict, and `lab.report` the p
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -29,25 +29,24 @@ from lab.report.fix_effect import (
     ADVICE_PAGE,
     FIX_FILE,
     FixEffect,
-    conclusion_lines,
+    judge_with_fix,
     suggested_commands,
 )
 from lab.report.folder import name_run, read_and_judge, read_header
 from lab.report.run.control import find_control_run
-from lab.report.run.limit_lines import limit_lines
-from lab.report.run.outcome import headline
 from lab.report.run.page import render_report
 from lab.report.run.response import RUNBOOK_FILE, runbook_yaml
-from lab.report.run.terminal import result_lines, screen_lines
+from lab.report.run.result_screen import ResultScreen
+from lab.report.run.terminal import result_lines
 
 NOT_AS_EXPECTED_EXIT_CODE = 1
 UNKNOWN_VERDICT_EXIT_CODE = 3
 
 _VERDICT_FILE = "verdict.json"
 
-LINES_KEPT_FREE = 5
-"""The details of a result leave this many lines of the screen free: for the headline, empty lines,
-and the two commands that `lab example` adds."""
+LINES_KEPT_FREE = 4
+"""A result leaves this many lines of the screen free: for empty lines, and for the two commands
+that `lab example` adds."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -67,7 +66,7 @@ class JudgedRun(StoredResult):
     def read(cls, folder: Path) -> Self:
         with gc_disabled():
             history, verdict = read_and_judge(folder)
-        return cls(folder, history, verdict)
+        return cls(folder, history, verdict)._judged_with_fix()
 
     @classmethod
     def listing(cls, folder: Path) -> Listing:
@@ -115,14 +114,20 @@ class JudgedRun(StoredResult):
         except (OSError, ValueError):
             return None
 
-    def add_fix_effect(self, effect: FixEffect) -> None:
-        """Store the comparison with the run without the fix, and write the report again.
+    def add_fix_effect(self, effect: FixEffect) -> Self:
+        """Store the comparison with the run without the fix, and return the run as judged with it.
 
         Raises:
             Refused: a file cannot be written.
         """
         self._write([(FIX_FILE, effect.model_dump_json() + "\n")])
-        self._write([(self.report.name, self.page())])
+        run = self._judged_with_fix()
+        run.write_files()
+        return run
+
+    def _judged_with_fix(self) -> Self:
+        effect = self.fix_effect()
+        return replace(self, verdict=judge_with_fix(effect, self.verdict)) if effect else self
 
     def files(self) -> Files:
         yield _VERDICT_FILE, self.verdict.to_json()
@@ -148,30 +153,19 @@ class JudgedRun(StoredResult):
         return diff_screen_lines(self._align("A"), second._align("B"), room, columns)
 
     def print_result(self, console: LabConsole) -> None:
-        columns = console.columns
-        on_terminal = console.rich.is_interactive
+        result = ResultScreen(
+            self.history,
+            self.verdict,
+            self.fix_effect(),
+            console.columns,
+            on_terminal=console.rich.is_interactive,
+            verbose=console.verbose,
+        )
+        room = screen.LINES - LINES_KEPT_FREE - len(self._closing_lines(console.columns))
 
-        conclusion = self._fix_conclusion_lines(columns)
-        if conclusion:
-            console.line("", *conclusion, "")
-        else:
-            console.line("")
-
-        console.styled_line([(headline(self.verdict), "bold")])
-        for line in limit_lines(self.verdict.limits, columns):
+        console.line("")
+        for line in result.lines(room):
             console.styled_line(line)
-
-        if console.verbose:
-            console.text(*result_lines(self.history, self.verdict, on_terminal=on_terminal))
-            return
-
-        # The details get the rows that are left, so that the whole result fits on one screen.
-        used_rows = LINES_KEPT_FREE + len(conclusion) + len(self._closing_lines(columns))
-        if on_terminal:
-            used_rows += len(self.verdict.limits)
-        room = screen.LINES - used_rows
-        details = screen_lines(self.history, self.verdict, room, columns, on_terminal=on_terminal)
-        console.line(*details)
 
     def print_paths(self, console: LabConsole) -> None:
         console.line(*self._closing_lines(console.columns))
@@ -185,14 +179,6 @@ class JudgedRun(StoredResult):
         else:
             print_summary(self, console)
         return self.exit_code
-
-    def _fix_conclusion_lines(self, columns: int) -> list[str]:
-        """Return the lines that say what a `--fix` has changed, if the run had one."""
-        effect = self.fix_effect()
-        if effect is None:
-            return []
-        simulated = self.history.is_simulated
-        return conclusion_lines(effect, [self.verdict], simulated=simulated, columns=columns)
 
     def _closing_lines(self, columns: int) -> list[str]:
         """Return the end of the screen: where the files are, and which commands to try next."""

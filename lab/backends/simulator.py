@@ -22,6 +22,7 @@ from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import JudgedRun, judge_and_report
 from lab.backends.parallel import Key, run_on_all_cores
 from lab.backends.sidecar_limit import sidecar_limit_cores
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.order import simulated_order_warnings
 from lab.checkers.verdict import Verdict
 from lab.core import paths
@@ -34,7 +35,7 @@ from lab.core.stored import find_stored, open_stored
 from lab.experiments.experiment import Experiment
 from lab.experiments.time_lapse import FLOOD_S
 from lab.history.causes import CauseTracker
-from lab.history.history import HISTORY_FILE, HistoryWriter
+from lab.history.history import HISTORY_FILE, History, HistoryWriter
 from lab.live.console import LabConsole
 from lab.report.sweep.link_table import shift_link_times
 from lab.report.sweep.repeats import count_outcomes, summarize_repeats
@@ -42,7 +43,6 @@ from lab.report.sweep.tables import SimulatedRun
 from lab.runner.folder import make_folder, run_folder, write_experiment
 from lab.sim import COMPILE_TIME_TEXT, compiled
 from lab.sim.chain.parameters import Costs
-from lab.sim.chain.plan import STEADY_START_S
 from lab.sim.chain.world import ProgressCallback, simulate
 from lab.sim.constants import Rules
 from lab.sim.fit.store import current_calibration
@@ -132,7 +132,9 @@ def run_seeds(
         title = f"Simulating {experiment.name} {repeat} times"
         verdicts = run_on_all_cores(calls, console, title, RUN_TIMEOUT_S, FEWER_AGENTS_HINT)
 
-        _print_summary_of_seeds(verdicts.values(), console)
+        # The simulator keeps to its plan, so the first run's clock is that of all.
+        clock = IncidentClock.from_history(History.read(next(iter(verdicts)) / HISTORY_FILE))
+        _print_summary_of_seeds(verdicts.values(), clock, console)
         console.line(f"runs: {folder}/seed-*/report.html")
         return verdicts
 
@@ -142,13 +144,15 @@ def _verdict_of_job(job: SimulationJob, folder: Path) -> Verdict:
     return execute_job(job, folder).verdict
 
 
-def _print_summary_of_seeds(verdicts: Iterable[Verdict], console: LabConsole) -> None:
-    shifted = [shift_link_times(verdict, STEADY_START_S) for verdict in verdicts]
+def _print_summary_of_seeds(
+    verdicts: Iterable[Verdict], clock: IncidentClock, console: LabConsole
+) -> None:
+    shifted = [shift_link_times(verdict, clock.zero_s) for verdict in verdicts]
     warnings: list[str] = []
     for verdict in shifted:
         warnings += simulated_order_warnings(verdict.links)
 
-    lines = [SIMULATED_NOTICE, "", count_outcomes(shifted), *summarize_repeats(shifted)]
+    lines = [SIMULATED_NOTICE, "", count_outcomes(shifted), clock.note, *summarize_repeats(shifted)]
     if warnings:
         lines.append(f"  warning: {warnings[0]}")
     console.text(*lines)

@@ -18,6 +18,8 @@ from lab.checkers.verdict import ExpectedVerdict
 from lab.core.formatting import format_links, number
 from lab.experiments.links import METASTABLE_LINK
 
+GROWING_BACKLOG = "the backlog of logs kept growing"
+
 
 def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
     """Name what fails the run whatever the links did: broken limits and a growing backlog."""
@@ -27,9 +29,7 @@ def failure_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
     growth = log_flood.growth_bytes_per_s(run.links) or 0
     if growth > 0 and not expected.backlog_may_grow:
         rate = number(growth, "B/s")
-        reasons.append(
-            f"the backlog of logs kept growing by {rate}, so the shippers do not catch up"
-        )
+        reasons.append(f"{GROWING_BACKLOG} by {rate}, so the shippers do not catch up")
     return reasons
 
 

@@ -29,6 +29,7 @@ class Replacement:
     ready_at_s: float = math.inf
     was_unschedulable: bool = False  # At first, no node had room for it.
     went_to_lost_node: bool = False  # It was scheduled to a node that was NotReady.
+    was_evicted: bool = False  # Its node was lost too, so it has a replacement of its own.
 
     @property
     def has_run(self) -> bool:
@@ -123,6 +124,8 @@ class _MoveTracker:
 
     def _record_eviction(self, event: Event) -> None:
         del self._eviction_times_s[event["pod"]]
+        if replacement := self._replacements_by_pod.get(event["pod"]):
+            replacement.was_evicted = True
         if loss := self._latest_loss_by_node.get(event.get("node")):
             loss.evicted_at_s.append(event.at_s)
             self._awaiting_replacement.append(loss)

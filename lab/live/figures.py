@@ -74,6 +74,12 @@ def format_pod_counts(
     """Return the pods in each of these states, and the evictions: "41 running, 9 evicted"."""
     counts = {label: state.values.get((f"pods_{label}", "lab")) for label in labels}
     counts["evicted"] = state.values.get(("evictions_total", "lab"))
+
+    # Kubernetes does not count the pods of a NotReady node as running, although they still serve.
+    running = counts.get("running")
+    if running is not None and (state.pods_serving or 0) > running:
+        others = {label: count for label, count in counts.items() if label != "running"}
+        counts = {"serving": state.pods_serving, **others}
     return _format_counts(counts, shown_if_zero="running")
 
 

@@ -11,6 +11,7 @@ Phases, faults and nodes also have a *technical line*, such as "phase outage of 
 the command's log, and with `--verbose` it replaces the sentence.
 """
 
+import math
 import threading
 from collections.abc import Sequence
 
@@ -42,6 +43,7 @@ class PlainLineOutput:
         self._next_status_s = self._status_interval_s
         self._shows_times = False
         self._printed_links: set[int] = set()
+        self._printed_until_s = -math.inf
         self._print_lock = threading.Lock()
 
     def observe(self, event: Event) -> None:
@@ -65,7 +67,8 @@ class PlainLineOutput:
     def update_links(self, links: Sequence[LinkStatus]) -> None:
         """Print each *link*, a step of the cascading failure, once it has happened (*fired*).
 
-        The line has an earlier time than its neighbours, because confirming a link takes seconds.
+        Confirming a link takes seconds, so later events may be printed already. The line then has
+        their time, and says since when the link has fired.
         """
         self._tracker.update_links(links)
 
@@ -73,7 +76,16 @@ class PlainLineOutput:
             number = link.link
             if link.fired_at_s is not None and number not in self._printed_links:
                 self._printed_links.add(number)
-                self._print(link.fired_at_s, f"link {number} fired: {link.title}")
+                text = f"link {number} fired: {link.title}"
+                if self._format_time(link.fired_at_s) != self._format_line_time(link.fired_at_s):
+                    text += f" (since {self._format_time(link.fired_at_s)})"
+                self._print(link.fired_at_s, text)
+
+    def _format_time(self, at_s: float) -> str:
+        return offset(at_s - self._tracker.state.clock.zero_s).replace(NBSP, " ")
+
+    def _format_line_time(self, at_s: float) -> str:
+        return self._format_time(max(at_s, self._printed_until_s))
 
     def _begin_timed_lines(self, at_s: float) -> None:
         """Say from which moment the times count. Only the lines after this one have a time."""
@@ -95,8 +107,8 @@ class PlainLineOutput:
         """Print a line after its time, if times are shown yet, and copy it to the command's log."""
         state = self._tracker.state
         if self._shows_times:
-            time = offset(at_s - state.clock.zero_s).replace(NBSP, " ")
-            prefix = f"{time:>{_TIME_COLUMNS}}  "
+            prefix = f"{self._format_line_time(at_s):>{_TIME_COLUMNS}}  "
+            self._printed_until_s = max(self._printed_until_s, at_s)
             # `wrap` counts the indent from the first character that is not a space.
             hanging_indent = len(prefix.lstrip()) + _HANGING_INDENT
         else:

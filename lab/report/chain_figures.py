@@ -5,7 +5,7 @@ describe how far the chain of failures went, and what it did to users and to log
 """
 
 import math
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -65,6 +65,13 @@ def field_at_path(part: Any, path: str) -> Any:
             return None
         part = part.get(name) if isinstance(part, dict) else getattr(part, name)
     return part
+
+
+def mark_if_preliminary(text: str, figure: Figure, verdicts: Iterable[Verdict]) -> str:
+    """Add "so far" to the lost lines of runs that ended while lines were still waiting."""
+    if figure is LOST_LINES_FIGURE and any(map(WAITING_LINES_FIGURE.of, verdicts)):
+        return f"{text} so far"
+    return text
 
 
 def has_growing_backlog(verdict: Verdict) -> bool:

@@ -11,17 +11,18 @@ from collections.abc import Iterator, Sequence
 from dataclasses import astuple
 from pathlib import Path
 
+from lab.checkers.expectation import GROWING_BACKLOG
 from lab.checkers.links import deploys_failed, lb_down, node_starved, nodes_not_ready
 from lab.checkers.missed_links import LINKS_OF_RETURNING_NODES
 from lab.checkers.result import LinkResult, Status, VerdictPart
 from lab.checkers.verdict import Verdict
-from lab.core import screen
-from lab.core.formatting import NBSP, format_links, long_duration, number
+from lab.core.formatting import format_links, join_with_and, long_duration, number
 from lab.experiments.fixes import BEST_FIXES, BEST_SIMULATED_FIXES, FIXES
 from lab.history.sizing import CpuCaps
-from lab.report.chain_figures import COST_FIGURES, has_growing_backlog
+from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES, has_growing_backlog
 from lab.report.common_time import CommonTime
 from lab.report.key_figures import KeyFigures
+from lab.report.lost_lines import describe_extra_loss, with_lost_lines, worst_lost_share
 from lab.report.recovery_count import has_collapsed
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
@@ -36,6 +37,8 @@ LINK_EFFECTS = {
 }
 """A key is a link's status without the fix and with it. Any other pair has an unknown effect."""
 
+_EXTRA_LOSS = "the run with the fix lost"
+
 LOST_NODES_CAVEAT = (
     "The run ended before all lost nodes returned, and links 5 to 10 usually fire only then. "
     "To see whether the fix stops them, raise recovery_s."
@@ -47,6 +50,7 @@ class FixEffect(VerdictPart):
 
     Args:
         name: the name of the fixes.
+        changes: what each fix does, such as "a produce quota on Kafka".
         drawbacks: what the fixes are known to cost.
         unfixed: the verdict of the run without the fixes, if there was one.
         common_time: compares the two runs if one is shorter.
@@ -57,6 +61,7 @@ class FixEffect(VerdictPart):
     """
 
     name: str
+    changes: tuple[str, ...] = ()
     drawbacks: list[str]
     unfixed: list[Verdict]
     common_time: CommonTime | None = None
@@ -72,42 +77,47 @@ class FixEffect(VerdictPart):
         return shlex.join(["lab", "diff", unfixed, str(folder)]) if Path(unfixed).is_dir() else None
 
 
-def conclusion_lines(
-    effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, columns: int = screen.COLUMNS
-) -> list[str]:
-    """Return what the fix stopped, and at what cost, for a terminal."""
-    conclusion = "\n".join(conclusion_sentences(effect, fixed))
-    if simulated:
-        conclusion = f"Simulated: {conclusion}"
-    lines = screen.wrap(conclusion, 0, columns)
+def judge_with_fix(effect: FixEffect, fixed: Verdict) -> Verdict:
+    """Return the verdict of a run with a fix, which fails if the fix lost clearly more lines."""
+    loss = _describe_extra_loss(effect, [fixed])
+    if loss is None:
+        return fixed
+    return fixed.model_copy(update={"as_expected": False, "reasons": [loss, *fixed.reasons]})
 
-    links_by_effect: dict[str, list[str]] = {}
-    if len(fixed) == 1:
-        for link, outcome in link_effects(fixed[0], effect.unfixed):
-            links_by_effect.setdefault(outcome, []).append(f"{link.link}{NBSP}({link.title})")
-    link_rows = [(f"{outcome}:", ", ".join(links)) for outcome, links in links_by_effect.items()]
-    lines += screen.table(link_rows, "  ", columns)
 
-    lines += screen.table(cost_rows(effect, fixed), "  ", columns)
-    for note in cost_notes(effect, fixed, simulated=simulated):
-        lines += screen.wrap(f"  {note}", 2, columns)
-    return lines
+def _describe_extra_loss(effect: FixEffect, fixed: Sequence[Verdict]) -> str | None:
+    loss = describe_extra_loss(fixed, effect.unfixed)
+    if loss is None:
+        return None
+    return f"{_EXTRA_LOSS} {loss} without it" if effect.unfixed else f"{_EXTRA_LOSS} {loss}"
+
+
+def is_told_by_conclusion(reason: str) -> bool:
+    """Return whether `conclusion_sentences` already gives this reason of a verdict."""
+    return reason.startswith((_EXTRA_LOSS, GROWING_BACKLOG))
 
 
 def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterator[str]:
-    """Yield whether the platform held, whether the shippers fell behind, and what users saw."""
-    yield describe_effect(effect.name, fixed, effect.unfixed)
+    """Yield whether the platform held, what became of the logs, and what users saw."""
+    outcome = describe_effect(effect.name, fixed, effect.unfixed)
+    yield with_lost_lines(outcome, max(fixed, key=lambda run: worst_lost_share([run])))
 
-    held = [run for run in fixed if run.verdict == "held"]
-    must_keep_up = [run for run in held if not run.expected.backlog_may_grow]
+    has_held = any(run.verdict == "held" for run in fixed)
+    failure = "The fix fails nevertheless" if has_held else "In addition"
+    if loss := _describe_extra_loss(effect, fixed):
+        yield f"{failure}: {loss}."
+
+    must_keep_up = [run for run in fixed if not run.expected.backlog_may_grow]
     growing_count = sum(has_growing_backlog(run) for run in must_keep_up)
     if growing_count:
         how_often = f" in {growing_count} of {len(fixed)} runs" if len(fixed) > 1 else ""
         yield (
-            f"The fix fails nevertheless: the backlog of logs kept growing{how_often}. "
+            f"{failure}: {GROWING_BACKLOG}{how_often}. "
             "Let the shippers send faster than the app writes."
         )
 
+    if effect.changes:
+        yield f"What the fix changes: {join_with_and(effect.changes)}."
     if len(fixed) == 1:
         yield describe_harm(fixed[0], effect.unfixed)
         yield from _caveats(effect, fixed[0])
@@ -117,8 +127,6 @@ def _caveats(effect: FixEffect, fixed: Verdict) -> Iterator[str]:
     """Yield the reasons why the figures of the two runs cannot be compared as they stand."""
     if _ended_with_lost_nodes(fixed):
         yield LOST_NODES_CAVEAT
-    if effect.common_time:
-        yield "The runs differ in length, so the table of costs also compares the same period."
     for unfixed in effect.unfixed:
         if unfixed.doubts:
             yield f"The run without the fix is in doubt: {unfixed.doubts[0].reason}."
@@ -259,33 +267,39 @@ def _describe_failures(figures: KeyFigures) -> str:
     return f"{requests} and {figures.deploys_failed:,} of {figures.deploys:,} deploys failed"
 
 
-def cost_rows(effect: FixEffect, fixed: Sequence[Verdict]) -> list[list[str]]:
+def cost_rows(
+    effect: FixEffect, fixed: Sequence[Verdict], *, verbose: bool = True
+) -> list[list[str]]:
     """Return the table of costs with its head, or nothing if the runs have no such figures.
 
-    The users come first, then the logs, and last the size of the nodes.
+    The users come first, then the logs, and last the size of the nodes. Without `verbose`, the
+    table has only what the sentences have not said, and nothing on the size.
     """
     runs_by_column = {}
     for title, runs in (("with the fix", fixed), ("without", effect.unfixed)):
         if runs:
             runs_by_column[title] = conclusive_verdicts(runs) or runs
 
-    rows = effect.common_time.rows() if effect.common_time else []
+    rows = effect.common_time.rows() if effect.common_time and verbose else []
+    are_requests_told = bool(rows) or (len(fixed) == 1 and not verbose)
     for figure in COST_FIGURES:
-        if effect.common_time and figure.name.startswith("requests_"):
-            continue  # The rows of the common time already cover the requests.
+        if are_requests_told and figure.name.startswith("requests_"):
+            continue
+        if figure is BACKLOG_GROWTH_FIGURE and not verbose:
+            continue
         if any(figure.of(run) is not None for run in fixed):
             medians = [format_figure_median(figure, runs) for runs in runs_by_column.values()]
             cells = [median.replace("not seen", "longer than the run") for median in medians]
             rows.append([figure.title, *cells])
 
-    if effect.caps:
+    if effect.caps and verbose:
         backlogs = [_format_backlog(run) for run in (*fixed, *effect.unfixed)]
         rows.append(["largest backlog of logs", *backlogs])
         rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
 
     if not rows:
         return []
-    return [["cost and sizing", *runs_by_column], *rows]
+    return [["cost and sizing" if verbose else "cost", *runs_by_column], *rows]
 
 
 def _format_backlog(run: Verdict) -> str:
@@ -299,9 +313,13 @@ def _format_caps(caps: CpuCaps | None) -> str:
     return ", ".join(number(cores or None) for cores in astuple(caps))
 
 
-def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) -> Iterator[str]:
+def cost_notes(
+    effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool, verbose: bool = True
+) -> Iterator[str]:
     """Yield the notes below the table of costs."""
-    if effect.setting:
+    if effect.common_time and verbose:
+        yield "The runs differ in length, so the table also compares the same period."
+    if effect.setting and verbose:
         yield effect.setting
     if effect.drawbacks:
         yield f"known drawback: {'; '.join(effect.drawbacks)}"
@@ -313,10 +331,10 @@ def cost_notes(effect: FixEffect, fixed: Sequence[Verdict], *, simulated: bool) 
 def suggested_commands(verdict: Verdict, *, simulated: bool = False) -> list[tuple[str, str]]:
     """Return the commands that test the best fixes, each with its purpose.
 
-    There are none unless the run is an expected collapse of `cascade`.
+    There are none unless the run is an expected collapse of `cascade`, and conclusive.
     """
     expects_cascade = verdict.experiment == "cascade" and verdict.expected.verdict == "deviated"
-    if not expects_cascade or not has_collapsed(verdict):
+    if not expects_cascade or not has_collapsed(verdict) or verdict.is_inconclusive:
         return []
 
     if simulated:  # The simulator refuses --stop-early.

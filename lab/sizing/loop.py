@@ -59,6 +59,9 @@ class Reporter(Progress, Protocol):
 
     def text(self, *texts: str) -> None: ...
 
+    def details(self, *texts: str) -> None:
+        """Log the texts, and print them only with `--verbose`."""
+
 
 @dataclass(frozen=True, slots=True)
 class SizingLoop:
@@ -86,11 +89,11 @@ class SizingLoop:
         For a minute after the pods have started, the use can be 50 % too high.
         """
         longest_s = WARM_UP_WINDOWS_MAX * WINDOW_S
-        with self.console.step("Measuring the nodes' CPU use", longest_s) as step:
+        with self.console.step("Measuring the nodes' CPU use", longest_s):
             windows = [self._measure(), self._measure()]
             while not is_level(windows[-2], windows[-1]) and len(windows) < WARM_UP_WINDOWS_MAX:
                 windows.append(self._measure())
-            step.set_detail(_describe_use(windows[-1]))
+        self.console.details(f"The steady use is {_describe_use(windows[-1])}.")
         return windows[-1]
 
     def await_fit(self, use: CpuUse) -> CpuUse:
@@ -125,8 +128,8 @@ class SizingLoop:
             SizingMissed: the multiple was not reached in time.
             Aborted: a node does not have the limits that were set.
         """
-        with self._sizing_step() as step:
-            final = self._converge(step, warm_up_use)
+        with self._sizing_step():
+            final = self._converge(warm_up_use)
 
         if final.error_share > MULTIPLE_TOLERANCE:
             problem = final.describe_error()
@@ -143,7 +146,7 @@ class SizingLoop:
     def _sizing_step(self) -> AbstractContextManager[ProgressStep]:
         return self.console.step("Sizing the nodes", ADJUST_TIMEOUT_S + self.experiment.steady_s)
 
-    def _converge(self, step: ProgressStep, warm_up_use: CpuUse) -> CappedUse:
+    def _converge(self, warm_up_use: CpuUse) -> CappedUse:
         """Measure and resize until the caps have been right for `steady_s`, or the time is up."""
         clock = self.cluster.clock
         resize_until_s = clock.now_s() + ADJUST_TIMEOUT_S
@@ -158,7 +161,7 @@ class SizingLoop:
             all_windows.append(window)
             recent.add(plan.measured(window))
             current = plan.measured(mean_use(recent.uses))
-            step.set_detail(_describe_cap(current))
+            self.console.details(f"Sizing: {_describe_cap(current)}.")
 
             miss = self.planner.describe_miss(current)
             is_use_level = is_level(recent.uses[0], recent.uses[-1])

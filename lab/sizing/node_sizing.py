@@ -25,6 +25,7 @@ from lab.sizing.cgroup_caps import CapGuard, verify_caps
 from lab.sizing.corrections import (
     BACKLOG_FIELD,
     CAP_MULTIPLE_FIELD,
+    PODS_FIELD,
     Corrections,
     can_calibrate,
     needs_calibration,
@@ -179,10 +180,10 @@ class NodeSizing:
         if self.calibration and self.calibration.fits(use, slowdown):
             return self.calibration
 
-        with self._console.step("Measuring what a log line costs the sidecar") as step:
+        with self._console.step("Measuring what a log line costs the sidecar"):
             burst = measure_burst(self._cluster, load, wait, steady_from)
             self.burst_lines = burst.lines
-            step.set_detail(f"{1e6 * burst.line_cpu_s:.0f} microseconds of CPU")
+        self._console.details(f"A line costs {1e6 * burst.line_cpu_s:.0f} microseconds of CPU.")
 
         self.calibration = Calibration(
             machine=self._machine, use=use, line_cpu_s=burst.line_cpu_s, core_node_slowdown=slowdown
@@ -258,8 +259,15 @@ class NodeSizing:
         )
 
     def _print_corrections(self) -> None:
+        # Fewer pods or smaller nodes change the experiment. The rest keeps it as it was meant.
+        values = self._corrections.values
+        shrinking = {
+            path: values[path] for path in (PODS_FIELD, CAP_MULTIPLE_FIELD) if path in values
+        }
+        important = list(Corrections(shrinking).describe(self._requested))
         for reason in self._corrections.describe(self._requested):
-            self._console.text(f"Adapted to this machine: {reason}.")
+            show = self._console.text if reason in important else self._console.details
+            show(f"Adapted to this machine: {reason}.")
 
         for path in self._corrections.kept_by_user(self._requested):
             value = self._corrections.values[path]

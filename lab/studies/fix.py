@@ -87,15 +87,20 @@ class FixTest:
 
     def effect(self, unfixed: Sequence[Verdict]) -> FixEffect:
         """Return the comparison that the report shows, given the verdicts without the fixes."""
-        drawbacks = [find_fix(name).drawback for name in self.names]
-        distinct = [drawback for drawback in dict.fromkeys(drawbacks) if drawback]
-        return FixEffect(name=" with ".join(self.names), drawbacks=distinct, unfixed=list(unfixed))
+        fixes = [find_fix(name) for name in self.names]
+        return FixEffect(
+            name=" with ".join(self.names),
+            changes=tuple(dict.fromkeys(fix.description for fix in fixes)),
+            drawbacks=list(dict.fromkeys(fix.drawback for fix in fixes if fix.drawback)),
+            unfixed=list(unfixed),
+        )
 
     def effect_on_kind(self, fixed: JudgedRun, unfixed: JudgedRun) -> FixEffect:
         """Return the `effect`, together with what only the histories of the two runs tell."""
         effect = self.effect([unfixed.verdict])
         return FixEffect(
             name=effect.name,
+            changes=effect.changes,
             drawbacks=effect.drawbacks,
             unfixed=effect.unfixed,
             common_time=CommonTime.of(fixed.history, unfixed.history),

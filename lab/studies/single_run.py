@@ -21,7 +21,8 @@ from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import load_experiment, read_source
 from lab.live.console import LabConsole
-from lab.report.fix_effect import conclusion_lines
+from lab.report.fix_effect import FixEffect, judge_with_fix
+from lab.report.fix_terminal import conclusion_paragraphs, cost_lines
 from lab.studies.control import extend_to_outlast, find_control, run_in_full, run_or_reuse_control
 from lab.studies.duration import describe_run_duration
 from lab.studies.fix import FixTest
@@ -129,9 +130,11 @@ class RunRequest:
 
         if self.fix:
             effect = self.fix.effect(self._simulate_controls(self.fix, console, repeat))
-            verdicts = list(verdict_by_folder.values())
-            conclusion = conclusion_lines(effect, verdicts, simulated=True, columns=console.columns)
-            console.line("", *conclusion)
+            _print_conclusion(effect, list(verdict_by_folder.values()), console)
+            return {
+                folder: judge_with_fix(effect, verdict)
+                for folder, verdict in verdict_by_folder.items()
+            }
         return verdict_by_folder
 
     def print_plan(self, out: Path | None, console: LabConsole) -> None:
@@ -170,27 +173,30 @@ class RunRequest:
             sizing_to_follow=sizing,
         )
 
-        run.add_fix_effect(fix.effect_on_kind(run, control))
-        return run
+        return run.add_fix_effect(fix.effect_on_kind(run, control))
 
     def _test_fix_in_simulator(
         self, fix: FixTest, out: Path | None, console: LabConsole
     ) -> JudgedRun:
         run = self._run(run_in_full(fix.fixed), out, console)
-        run.add_fix_effect(fix.effect(self._simulate_controls(fix, console, repeat=1)))
-        return run
+        return run.add_fix_effect(fix.effect(self._simulate_controls(fix, console, repeat=1)))
 
     def _test_fix_without_control(
         self, fix: FixTest, out: Path | None, console: LabConsole
     ) -> JudgedRun:
         run = self._run(run_in_full(fix.fixed), out, console)
-        run.add_fix_effect(fix.effect(unfixed=[]))
-        return run
+        return run.add_fix_effect(fix.effect(unfixed=[]))
 
     def _simulate_controls(self, fix: FixTest, console: LabConsole, repeat: int) -> list[Verdict]:
         from lab.backends.simulator import verdicts_of_seeds  # noqa: PLC0415  # As above.
 
         return verdicts_of_seeds(fix.unfixed, self.control_command, console, repeat)
+
+
+def _print_conclusion(effect: FixEffect, simulated: Sequence[Verdict], console: LabConsole) -> None:
+    console.text("", *conclusion_paragraphs(effect, simulated, simulated=True), hang=0)
+    costs = cost_lines(effect, simulated, console.columns, simulated=True, verbose=console.verbose)
+    console.line(*costs)
 
 
 def _without_seed(changes: Sequence[str]) -> list[str]:

@@ -200,7 +200,7 @@ def test_a_users_test_passes_or_fails_by_the_links_that_it_names(tmp_path: Path)
     )
     assert "1 failed, 1 passed" in ran.stdout, ran.stdout + ran.stderr
     assert "links that must stay quiet fired: 0 (Kafka away)" in ran.stdout
-    assert "link 4  Pods evicted and moved" in ran.stdout
+    assert "link 4  Pods evicted" in ran.stdout
     page = ran.stdout.partition("\nreport: /")[2].splitlines()[0]
     assert Path(f"/{page}").is_file()
 

@@ -24,15 +24,12 @@ from lab.checkers.series import (
     timed_values,
     trailing_samples,
 )
-from lab.core.formatting import pluralize
 from lab.history.history import History
 from lab.history.planned_losses import find_planned_losses
 from lab.history.pod_changes import is_eviction
 
 RECOVERED_PODS_SHARE = 0.95
 """A recovery needs this share of the steady pods, because two of 50 pods may just be restarting."""
-REPLACEMENTS_PREFIX = ", and then "
-"""In the link's reason, this begins the clause on evicted replacements."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,7 +162,8 @@ def _fired_reason(evictions: _Evictions, originals: OriginalPods) -> str:
 
     reason = f"{evicted_originals:,} of {originals.total:,} pods were evicted"
     if evicted_replacements > 0:
-        reason += REPLACEMENTS_PREFIX + pluralize(evicted_replacements, "replacement")
+        verb = "was" if evicted_replacements == 1 else "were"
+        reason += f"; so {verb} {evicted_replacements:,} of their replacements"
     return reason
 
 
@@ -185,13 +183,13 @@ def _recovered_at_s(history: History, times: RunTimes, evictions: _Evictions) ->
 
 
 def _describe_evictions(result: LinkResult, _: RunTimes) -> str:
-    """Shorten "9 of 50 pods were evicted, and then 2 replacements" to its first clause."""
-    return result.reason.partition(REPLACEMENTS_PREFIX)[0]
+    """Return the reason's first clause, such as "9 of 50 pods were evicted"."""
+    return result.reason.partition(";")[0]
 
 
 LINK = Link(
     number=EVICTION_LINK,
-    title="Pods evicted and moved",
+    title="Pods evicted",
     short="evicted",
     measure="pods evicted since the steady phase",
     unit="pods",

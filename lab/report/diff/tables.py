@@ -7,6 +7,8 @@ of both runs side by side.
 from collections.abc import Callable, Mapping
 from functools import cache
 
+from pydantic_core import to_jsonable_python
+
 from lab.checkers.requests import PHASES
 from lab.checkers.result import LinkResult
 from lab.core.formatting import NBSP, number
@@ -107,8 +109,12 @@ def _is_changed(setting: DiffRow) -> bool:
 @cache
 def _default_cells() -> dict[str, str]:
     """Return the default of each field of an experiment, as a stored run would show it."""
-    defaults = Experiment.model_construct().model_dump(mode="json", warnings=False)
-    return dict(flatten_settings(defaults, prefix="experiment."))
+    defaults = {
+        name: field.get_default(call_default_factory=True)
+        for name, field in Experiment.model_fields.items()
+        if not field.is_required()
+    }
+    return dict(flatten_settings(to_jsonable_python(defaults), prefix="experiment."))
 
 
 def _setting_cells(run: AlignedRun) -> dict[str, str]:

@@ -25,11 +25,13 @@ from lab.report.diff.tables import (
 )
 from lab.report.run.outcome import headline
 
-RESULTS_SHOWN = (FAILOVERS_TITLE, LIMITS_TITLE, FIRING_TITLE, FIGURES_TITLE)
+RESULTS_SHOWN = (FAILOVERS_TITLE, LIMITS_TITLE, FIGURES_TITLE, FIRING_TITLE)
 """These tables also show their equal rows, as far as there is room."""
 
 SETTINGS_SHOWN_MAX = 6
 CELL_COLUMNS_MAX = 22
+_FIELDS_OF_JUDGING = ("expected.", "hypothesis_links", "recovery_s_min", "stop_early")
+"""These fields say how a run is judged and when it ends. They change nothing on the platform."""
 _EXPERIMENT_PREFIX = "experiment."
 _VERSIONS_PREFIX = "versions."
 
@@ -91,8 +93,7 @@ def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
             # A version that only one run recorded may have been the same in both.
             rows.append(row)
 
-    # The fields of `expected` come last, because they change no measurement.
-    rows.sort(key=lambda row: row.what.startswith("expected."))
+    rows = [row for row in rows if not row.what.startswith(_FIELDS_OF_JUDGING)]
 
     hidden_count = len(rows) - SETTINGS_SHOWN_MAX
     if hidden_count > 0:

@@ -10,10 +10,10 @@ from lab.report.run.response import describe_recovery
 from lab.report.run.shippers import missing_line_hints
 
 
-def extra_sentences(verdict: Verdict) -> list[str]:
+def extra_sentences(verdict: Verdict, *, with_sizing: bool = True) -> list[str]:
     """Return a short paragraph on each subject that the run measured."""
     sentences = []
-    if verdict.backlog is not None:
+    if verdict.backlog is not None and with_sizing:
         sentences.append(verdict.backlog.describe_flood())
     if verdict.quota is not None:
         sentences.append(describe_quota(verdict.quota, verdict.logs))

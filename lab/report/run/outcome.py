@@ -6,6 +6,7 @@ is unknown. The second is whether the experiment expected this, so a collapse ca
 
 from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK, VAULT_LINK
 from lab.checkers.verdict import Verdict
+from lab.report.lost_lines import with_lost_lines
 from lab.report.recovery_count import has_collapsed
 
 _VERB_BY_EXPECTED_VERDICT = {"held": "hold", "deviated": "fail"}
@@ -38,6 +39,10 @@ def _limits_outcome(verdict: Verdict) -> str:
 
 def headline(verdict: Verdict) -> str:
     """Return the first line of a result, such as `The platform collapsed, as expected.`"""
+    return with_lost_lines(_describe_outcome(verdict), verdict)
+
+
+def _describe_outcome(verdict: Verdict) -> str:
     if verdict.verdict == "unknown":
         if verdict.is_inconclusive:
             return "This run has no verdict."
@@ -46,11 +51,9 @@ def headline(verdict: Verdict) -> str:
     outcome = f"The platform {plain_outcome(verdict)}"
     if verdict.expectation_unknown:
         return f"{outcome}, but it is unknown whether the run was as expected."
-
-    missing_lines = _missing_lines_sentence(verdict)
     if verdict.expected.limits_only and (verdict.as_expected or verdict.verdict == "deviated"):
-        return f"{outcome}.{missing_lines}"
-    return f"{outcome}, {_compare_with_expectation(verdict)}.{missing_lines}"
+        return f"{outcome}."
+    return f"{outcome}, {_compare_with_expectation(verdict)}."
 
 
 def _compare_with_expectation(verdict: Verdict) -> str:
@@ -70,27 +73,5 @@ def _compare_with_expectation(verdict: Verdict) -> str:
     return f"{conjunction} {broken} limits were broken"
 
 
-def verdict_sentence(verdict: Verdict) -> str:
-    """Say whether the run passed, in agreement with its exit code, and why."""
-    if verdict.is_inconclusive:
-        return "The run is inconclusive: it cannot tell whether the platform behaves as expected."
-
-    if verdict.expected.limits_only:
-        task = "keep its limits"
-    else:
-        task = _VERB_BY_EXPECTED_VERDICT[verdict.expected.verdict]
-
-    if verdict.as_expected:
-        missing_lines = _missing_lines_sentence(verdict)
-        return f"The run passed: the platform was expected to {task}, and it did.{missing_lines}"
-    if verdict.verdict in (verdict.expected.verdict, "unknown"):
-        return "The run did not pass, for these reasons:"
-    return f"The run did not pass: the platform was expected to {task}, but it did not."
-
-
 def _count_broken_limits(verdict: Verdict) -> int:
     return sum(limit.status == "broken" for limit in verdict.limits)
-
-
-def _missing_lines_sentence(verdict: Verdict) -> str:
-    return " Log lines are missing." if verdict.has_missing_lines else ""

@@ -71,16 +71,18 @@ def _describe_evictions(loss: NodeLoss, origin_s: float) -> str:
     were = "was" if count == 1 else "were"
     evicted = f"At {when}, {count:,} of its pods {were} evicted."
 
-    fates = _describe_fates(loss.replacements)
+    fates = _describe_fates(loss.replacements, origin_s)
     return f"{evicted} Replacements: {'; '.join(fates)}." if fates else evicted
 
 
-def _describe_fates(replacements: Sequence[Replacement]) -> list[str]:
+def _describe_fates(replacements: Sequence[Replacement], origin_s: float) -> list[str]:
     """Return phrases such as "scheduled 3 to worker2" and "2 left Pending"."""
     count_by_node: Counter[str] = Counter()
     for pod in replacements:
         if pod.node:
             remark = " (already lost)" if pod.went_to_lost_node else ""
+            if pod.was_unschedulable:
+                remark += f" (Pending until {offset(pod.scheduled_at_s - origin_s)})"
             count_by_node[short_node(pod.node) + remark] += 1
     pending = _count_pending(replacements)
     unseen = len(replacements) - count_by_node.total() - pending
@@ -89,6 +91,8 @@ def _describe_fates(replacements: Sequence[Replacement]) -> list[str]:
     if count_by_node:
         places = [f"{count:,} to {node}" for node, count in sorted(count_by_node.items())]
         fates.append(f"scheduled {join_with_and(places)}")
+    if never_ran := _count_never_ran(replacements):
+        fates.append(f"{never_ran:,} of these never ran")
     if pending:
         fates.append(f"{pending:,} left Pending")
     if unseen:
@@ -130,7 +134,9 @@ def _summarize_moves(losses: Sequence[NodeLoss]) -> str:
     clauses = []
     if new_nodes:
         pods = pluralize(len(new_nodes), "pod")
-        clauses.append(f"{pods} moved to {pluralize(len(set(new_nodes)), 'node')}")
+        never_ran = _count_never_ran(replacements)
+        remark = f" ({never_ran:,} never ran)" if never_ran else ""
+        clauses.append(f"{pods} moved to {pluralize(len(set(new_nodes)), 'node')}{remark}")
     if pending:
         clauses.append(f"{pluralize(pending, 'pod')} stayed Pending")
     if clauses:
@@ -143,6 +149,10 @@ def _summarize_moves(losses: Sequence[NodeLoss]) -> str:
 
 def _replacements(losses: Sequence[NodeLoss]) -> list[Replacement]:
     return [pod for loss in losses for pod in loss.replacements]
+
+
+def _count_never_ran(replacements: Sequence[Replacement]) -> int:
+    return sum(bool(pod.node) and not pod.has_run for pod in replacements)
 
 
 def _count_pending(replacements: Sequence[Replacement]) -> int:

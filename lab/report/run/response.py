@@ -39,13 +39,11 @@ def describe_outcome(recovery: Recovery) -> str:
 
 
 def describe_recovery(recovery: Recovery) -> str:
-    """Return sentences on the recovery, and on the requests and log lines that it cost."""
+    """Return sentences on the recovery, and on the requests that it cost."""
     sentences = [f"The platform {describe_outcome(recovery)}: {recovery.reason}."]
     if recovery.requests:
         requests = pluralize(recovery.requests, "request")
         sentences.append(f"In that time, {recovery.requests_failed:,} of {requests} failed.")
-    if recovery.lost_lines is not None:
-        sentences.append(f"The whole run lost {pluralize(recovery.lost_lines, 'log line')}.")
     return " ".join(sentences)
 
 

@@ -40,6 +40,7 @@ from lab.history.pod_changes import (
 from lab.report.key_figures import KeyFigures
 from lab.report.run.clusters import describe_blast_radius
 from lab.report.run.ending import recovery_clause
+from lab.report.run.evicted_pods import describe_evicted_pods
 from lab.report.run.failover import FAILOVER_EFFECTS, find_failovers
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import summarize_injected_loss
@@ -236,20 +237,21 @@ def _describe_cascade(
     elif verdict.recovery is not None and verdict.recovery.has_acted:
         outcome = f"; the system {describe_outcome(verdict.recovery)}"
     else:
-        outcome = f"; {_describe_other_links(verdict)}" if clauses else ""
+        outcome = f"; {_describe_other_links(verdict, 'nothing else failed')}" if clauses else ""
 
     _, _, start_of_sentence = opening.rpartition(". ")
     room = SUMMARY_WORDS_MAX - len(start_of_sentence.split())
     cluster = join_with_and(_cluster_clauses_that_fit(clauses, room))
+    pods = describe_evicted_pods(history) if EVICTION_LINK in clauses else ""
     services = _service_clauses(verdict, times)
 
     # The outcome ends the last sentence that names a link that fired.
     if clauses.keys().isdisjoint(SERVICE_LINKS):
-        cluster = cluster or _describe_other_links(verdict)
-        return f"{opening} {cluster}{outcome}.{_as_sentence(services)}"
+        cluster = cluster or _describe_other_links(verdict, "nothing failed")
+        return f"{opening} {cluster}{outcome}.{pods}{_as_sentence(services)}"
     if not cluster:
         return f"{opening} {join_with_and(services)}{outcome}."
-    return f"{opening} {cluster}.{_as_sentence(services, outcome)}"
+    return f"{opening} {cluster}.{pods}{_as_sentence(services, outcome)}"
 
 
 def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str]:
@@ -315,11 +317,11 @@ def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> 
     return f"{opening}: {join_with_and(steady)}." if steady else f"{opening}."
 
 
-def _describe_other_links(verdict: Verdict) -> str:
-    """Say that no further link fired, which is only certain if all could be judged."""
+def _describe_other_links(verdict: Verdict, all_quiet: str) -> str:
+    """Return the words `all_quiet`, which are only certain if all links could be judged."""
     if unjudged := _count_unjudged_links(verdict):
         return f"{pluralize(unjudged, 'link')} could not be judged"
-    return "no other link fired"
+    return all_quiet
 
 
 def _shorten_reason(reason: str) -> str:

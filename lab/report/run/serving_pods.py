@@ -29,7 +29,7 @@ def count_serving_pods(history: History) -> list[Sample]:
     upcoming = deque(merge(pod_events, agent_events, key=lambda event: event.seq))
     stops = find_node_stops(history)
 
-    pods = _ServingPods()
+    pods = ServingPods()
     counts = []
     for sample in history.samples("pods_running"):
         stopped_nodes = _nodes_stopped_at(stops, sample.at_s)
@@ -51,7 +51,7 @@ def _nodes_stopped_at(stops: list[PlannedLoss], at_s: float) -> set[str]:
     return nodes
 
 
-class _ServingPods:
+class ServingPods:
     """Tracks which pods serve, from events in order of time."""
 
     def __init__(self) -> None:

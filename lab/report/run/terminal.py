@@ -1,35 +1,45 @@
-"""Lays out the result of a run for a terminal: on one screen, or with all details.
+"""Words the parts of a run's result for a terminal: the evidence, the limits and the reasons.
 
-Both forms have three parts: the summary, the evidence, and the verdict with its reasons. On a
-terminal, the verdict is a plain sentence. Piped output has the fixed lines that scripts read.
+`lab.report.run.result_screen` puts them in order. Piped output has fixed lines that scripts read.
 """
 
 import re
 from collections.abc import Iterable, Iterator
 
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.limits import LimitResult
 from lab.checkers.recovery import Recovery
+from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core import screen
 from lab.core.formatting import join_with_and, offset
 from lab.history.history import History
 from lab.report.run.extra_sentences import extra_sentences
-from lab.report.run.outcome import verdict_sentence
 from lab.report.run.response import action_lines, recovery_lines
 from lab.report.run.sentence import summary_below_headline
 from lab.report.run.shippers import shipper_text_table
 
-REASON_LINES_MAX = 8
-"""The reasons and warnings below the verdict may take this much of the screen."""
 _LEFT_OUT_OF_SHORT_REASON = re.compile(
     r"; .*"  # all clauses but the first
+    r"|(?<=became not Ready): .*"  # the list of lost nodes
     r"|cascade-lab-"  # the prefix of a node's name
     r"|(?<=\d) \([A-Z][^)]*\)"  # the title after a link's number
 )
 
 
-def result_lines(history: History, verdict: Verdict, *, on_terminal: bool = False) -> Iterator[str]:
-    """Yield the result of a run with all details."""
+def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
+    """Yield the result of a run with all details, as a text of its own without a headline."""
+    yield from detail_lines(history, verdict)
+    for limit in verdict.limits:
+        yield limit_line_for_scripts(limit)
+
+    yield verdict_line_for_scripts(verdict)
+    yield from (f"  {reason}" for reason in reasons_besides_fired_links(verdict))
+    yield from warning_lines(verdict)
+
+
+def detail_lines(history: History, verdict: Verdict) -> Iterator[str]:
+    """Yield the summary and all of the evidence."""
     summary = summary_below_headline(history, verdict)
     if summary:
         yield summary
@@ -39,60 +49,28 @@ def result_lines(history: History, verdict: Verdict, *, on_terminal: bool = Fals
     yield from link_lines(verdict, IncidentClock.from_history(history))
     if verdict.recovery:
         yield from recovery_lines(verdict.recovery)
-    yield from _limit_lines(verdict)
-
-    yield verdict_sentence(verdict) if on_terminal else _verdict_line_for_scripts(verdict)
-    yield from _reason_lines(verdict)
 
 
-def screen_lines(
-    history: History,
-    verdict: Verdict,
-    room: int,
-    columns: int = screen.COLUMNS,
-    *,
-    on_terminal: bool = False,
-) -> list[str]:
-    """Return the result of a run in brief. The evidence is cut so that all fits in `room` lines."""
-    summary = summary_below_headline(history, verdict)
-    opening = screen.wrap(summary, 0, columns) if summary else []
-
-    if on_terminal:
-        conclusion = screen.wrap(verdict_sentence(verdict), 2, columns)
-    else:
-        conclusion = [_verdict_line_for_scripts(verdict)]
-    reasons = screen.first_lines(_wrap_each(_reason_lines(verdict), columns), REASON_LINES_MAX)
-    ending = ["", *conclusion, *reasons]
-
-    evidence = _evidence_lines(history, verdict, columns, on_terminal=on_terminal)
-    evidence_room = room - len(opening) - len(ending)
-    return [*opening, *screen.first_lines(evidence, evidence_room), *ending]
-
-
-def _evidence_lines(
-    history: History, verdict: Verdict, columns: int, *, on_terminal: bool
-) -> list[str]:
-    lines = _wrap_each(extra_sentences(verdict), columns, hang=0)
+def brief_subject_lines(verdict: Verdict, columns: int) -> list[str]:
+    """Return the paragraphs on subjects that only some runs have, and the table of shippers."""
+    lines = wrap_each(extra_sentences(verdict, with_sizing=False), columns, hang=0)
 
     # Split the wide table into its cells, and lay it out again for this screen.
     cells = [re.split(r" {2,}", line.strip()) for line in shipper_text_table(verdict.shippers)]
     shipper_table = screen.table(cells, "  ", columns)
-    if shipper_table:
-        lines += ["", *shipper_table, ""]
-    elif not _has_fired_link(verdict):
-        lines.append("")
-
-    if not on_terminal:  # A terminal has the limits below the headline.
-        lines += _wrap_each(_limit_lines(verdict), columns)
-    lines += _short_link_lines(verdict, IncidentClock.from_history(history), columns)
-
-    if verdict.recovery:
-        lines += [screen.shorten(line, columns) for line in action_lines(verdict.recovery)]
-        lines += _wrap_each(_recovered_links_lines(verdict.recovery), columns)
-    return lines
+    return [*lines, "", *shipper_table] if shipper_table else lines
 
 
-def _wrap_each(texts: Iterable[str], columns: int, hang: int = 2) -> list[str]:
+def brief_recovery_lines(verdict: Verdict, columns: int) -> list[str]:
+    """Return a line for each of an operator's actions, and say which links recovered."""
+    if not verdict.recovery:
+        return []
+    actions = [screen.shorten(line, columns) for line in action_lines(verdict.recovery)]
+    return actions + wrap_each(_recovered_links_lines(verdict.recovery), columns)
+
+
+def wrap_each(texts: Iterable[str], columns: int, hang: int = 2) -> list[str]:
+    """Return the lines of all texts, each wrapped by itself."""
     return [line for text in texts for line in screen.wrap(text, hang, columns)]
 
 
@@ -112,16 +90,20 @@ def link_lines(verdict: Verdict, clock: IncidentClock) -> Iterator[str]:
         yield f"  link {link.link:<3}{link.title:<34}{outcome}"
 
 
-def _short_link_lines(verdict: Verdict, clock: IncidentClock, columns: int) -> Iterator[str]:
+def short_reason(link: LinkResult) -> str:
+    """Return the first clause of the reason why a link fired."""
+    return _LEFT_OUT_OF_SHORT_REASON.sub("", link.reason)
+
+
+def brief_link_lines(verdict: Verdict, clock: IncidentClock, columns: int) -> Iterator[str]:
     """Yield a row for each link that fired, and then the other links grouped by status."""
     rows = []
     for link in verdict.links:
         if link.fired_at_s is not None:
             when = offset(link.fired_at_s - clock.zero_s).rjust(6)
-            short_reason = _LEFT_OUT_OF_SHORT_REASON.sub("", link.reason)
-            rows.append((f"link {link.link:<3}{link.title}", when, short_reason))
+            rows.append((f"link {link.link:<3}{link.title}", when, short_reason(link)))
     if rows:
-        yield clock.note
+        yield f"A link is one step of the failure. {clock.note}"
     yield from screen.table(rows, "  ", columns)
 
     if verdict.expected.limits_only:
@@ -147,18 +129,14 @@ def _recovered_links_lines(recovery: Recovery) -> Iterator[str]:
         yield f"  links that did not recover: {join_with_and(still_down)}"
 
 
-def _limit_lines(verdict: Verdict) -> Iterator[str]:
-    for limit in verdict.limits:
-        if limit.status == "kept":
-            yield f"  limit {limit.name}: kept, {limit.reason}"
-        else:
-            yield f"  limit {limit.name}: {limit.status}"  # The reason follows below the verdict.
-
-    if verdict.expected.limits_only:
-        yield "  The limits decide the verdict. Links that fired are shown for information."
+def limit_line_for_scripts(limit: LimitResult) -> str:
+    """Return `limit NAME: STATUS`. Only a limit that was kept has its reason on this line."""
+    line = f"  limit {limit.name}: {limit.status}"
+    return f"{line}, {limit.reason}" if limit.status == "kept" else line
 
 
-def _verdict_line_for_scripts(verdict: Verdict) -> str:
+def verdict_line_for_scripts(verdict: Verdict) -> str:
+    """Return a line such as `verdict held, expected held: as expected`."""
     outcome = "as expected" if verdict.as_expected else "NOT as expected"
     line = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {outcome}"
     if verdict.has_missing_lines:
@@ -166,13 +144,14 @@ def _verdict_line_for_scripts(verdict: Verdict) -> str:
     return line
 
 
-def _reason_lines(verdict: Verdict) -> Iterator[str]:
-    """Yield the warnings, after those reasons that the lines on the links have not given."""
+def reasons_besides_fired_links(verdict: Verdict) -> list[str]:
+    """Return those reasons that the lines on the links do not give."""
     link_reasons = {
         f"link {link.link} ({link.title}) fired: {link.reason}" for link in verdict.links
     }
-    for reason in verdict.reasons:
-        if reason not in link_reasons:
-            yield f"  {reason}"
-    for warning in verdict.warnings:
-        yield f"  warning: {warning}"
+    return [reason for reason in verdict.reasons if reason not in link_reasons]
+
+
+def warning_lines(verdict: Verdict) -> list[str]:
+    """Return a line for each of the verdict's warnings."""
+    return [f"  warning: {warning}" for warning in verdict.warnings]

@@ -113,7 +113,9 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
     if result.after is not None:
         cause = verdict.link(result.after)
         cause_name = name_preceding_link(result, verdict.links)
-        answer += f", {result.lag_s or 0:.1f} s after {cause_name} ({cause.title})"
+        # Link 0 may be measured a moment after its effect, and then the lag is 0.
+        relation = f"{result.lag_s:.1f} s after" if result.lag_s else "together with"
+        answer += f", {relation} {cause_name} ({cause.title})"
         # Link 10 is judged from the other links, so it needs the evidence of its cause.
         evidence = evidence or _find_evidence(history, cause)
     answer += f": {result.reason}"

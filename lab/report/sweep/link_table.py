@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
-from lab.report.chain_figures import FIGURES, Figure, format_median
+from lab.report.chain_figures import FIGURES, Figure, format_median, mark_if_preliminary
 from lab.report.markdown import table_lines
 from lab.report.sweep.attempts import has_broken_limit
 from lab.report.sweep.order_statistics import median_with_interval
@@ -163,9 +163,10 @@ def format_held_count(verdicts: Sequence[Verdict]) -> str:
     return format_count(held, len(verdicts))
 
 
-def format_figure_median(figure: Figure, verdicts: Iterable[Verdict]) -> str:
+def format_figure_median(figure: Figure, verdicts: Sequence[Verdict]) -> str:
     """Format the median of a figure over these runs, with its interval."""
-    return format_median(median_with_interval(figure_values(figure, verdicts)), figure.unit)
+    text = format_median(median_with_interval(figure_values(figure, verdicts)), figure.unit)
+    return mark_if_preliminary(text, figure, verdicts)
 
 
 def format_csv_number(value: float | None) -> str:

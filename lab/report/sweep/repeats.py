@@ -10,7 +10,7 @@ from statistics import median
 
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import join_with_and, number, pluralize
+from lab.core.formatting import join_with_and, number, offset, pluralize
 from lab.report.chain_figures import INCIDENT_FIGURES, OUTAGE_FIGURES
 from lab.report.run.outcome import plain_outcome
 from lab.report.sweep.link_table import (
@@ -63,5 +63,5 @@ def _describe_firing(results: Sequence[LinkResult]) -> str:
 
     times_s = [result.fired_at_s for result in results if result.fired_at_s is not None]
     if times_s:
-        text += f", at {median(times_s):.0f} s ({min(times_s):.0f} to {max(times_s):.0f})"
+        text += f", at {offset(median(times_s))} ({offset(min(times_s))} to {offset(max(times_s))})"
     return text

@@ -16,6 +16,7 @@ from lab.report.chain_figures import (
     RECOVERY_FIGURE,
     Figure,
     format_figure,
+    mark_if_preliminary,
 )
 from lab.report.recovery_count import format_recoveries, undecided_sentence
 from lab.report.sweep import link_table
@@ -130,4 +131,4 @@ def _figure_rows(runs: VerdictsByVariant) -> list[list[str]]:
 def _median_cell(figure: Figure, verdicts: Sequence[Verdict]) -> str:
     values = link_table.figure_values(figure, verdicts)
     text = format_figure(median(values) if values else None, figure.unit)
-    return text.replace("not seen", "longer than the run")
+    return mark_if_preliminary(text.replace("not seen", "longer than the run"), figure, verdicts)

@@ -1,6 +1,7 @@
 """In a file with limits and without `expected`, the limits alone decide the verdict and the exit code."""
 
 import json
+import re
 
 import pytest
 
@@ -17,8 +18,8 @@ from lab.report.exports.stored import StoredRun
 from lab.report.key_figures import KeyFigures
 from lab.report.run.outcome import headline
 from lab.report.run.page import render_report
-from lab.report.run.terminal import screen_lines
 from tests.support.histories import RECOVERY, baseline, cascade, requests
+from tests.support.screens import result_text
 
 KEPT = {"name": "median", "series": "request_latency_ms_p50", "max": "2 s"}
 BROKEN = {"name": "fast", "series": "request_latency_ms_p50", "max": "1 ms"}
@@ -51,7 +52,7 @@ def asking(story, *limits, **fields):
 )
 def test_exit_code_follows_the_limits_whatever_the_links_do(story, limits, code, said):
     history, verdict = asking(story(), *limits).judged()
-    assert (exit_code_of(verdict), headline(verdict)) == (code, said)
+    assert (exit_code_of(verdict), re.sub(r"; .* were lost", "", headline(verdict))) == (code, said)
     assert (verdict.link(3).status == "fired") == (story is cascade)
     assert any(
         case.outcome == "failure" for case in build_test_cases(StoredRun("x", history, verdict))
@@ -108,7 +109,7 @@ def test_plan_summary_and_overview_show_units():
     for text in (
         overview,
         limit_plan_lines(load_experiment(source(KEPT)))[0],
-        " ".join(screen_lines(history, verdict, 20)),
+        result_text(history, verdict, room=20),
     ):
         assert "at most 2 s" in " ".join(text.split())
 

@@ -198,7 +198,7 @@ def test_a_backlog_that_did_not_fire_causes_nothing():
 def test_evicted_replacements_are_counted_apart():
     assert (
         contained().add(160, "pod", pod="new", **EVICTING).link(4).reason
-        == "10 of 50 pods were evicted, and then 1 replacement"
+        == "10 of 50 pods were evicted; so was 1 of their replacements"
     )
 
 

@@ -29,7 +29,7 @@ def run(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None:
     text = lab("why", run, "link4").text
-    assert "link 4, Pods evicted and moved: fired at +27.0" in text
+    assert "link 4, Pods evicted: fired at +27.0" in text
     assert (
         text.index("evicting") < text.index("node worker2 was lost") < text.index("timeline step")
     )

@@ -2,6 +2,7 @@
 
 import json
 import multiprocessing
+import re
 import subprocess
 import sys
 from functools import partial
@@ -105,6 +106,8 @@ def test_repeats_have_a_seed_and_a_folder_each_and_one_summary(tmp_path: Path) -
     )
     assert sorted(path.name for path in (tmp_path / "runs").iterdir()) == ["seed-7", "seed-8"]
     assert "fired in 2 of 2" in ran.stdout
+    assert "Times count from Kafka's return." in ran.stdout
+    assert re.search(r"link 0 .* at -\d+ s", ran.stdout)
     assert "runs as expected: " in ran.stdout
     seventh, eighth = (history_sha256(tmp_path / "runs" / name) for name in ("seed-7", "seed-8"))
     assert (

@@ -2,6 +2,7 @@
 
 import io
 import os
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -148,9 +149,9 @@ def test_a_link_that_fires_is_a_line() -> None:
         lines.observe(each)
     for links in (LINK_STATUSES, LINK_STATUSES, [], LINK_STATUSES):
         lines.update_links(links)
-    assert [line for line in text(shown).splitlines() if "link" in line] == [
-        "  -38 s  link 0 fired: Kafka away",
-        "  -32 s  link 1 fired: Logs pile up, then flood",
+    assert [line.partition(" s  ")[2] for line in text(shown).splitlines() if "link" in line] == [
+        "link 0 fired: Kafka away (since -38 s)",
+        "link 1 fired: Logs pile up, then flood (since -32 s)",
     ]
 
 
@@ -217,3 +218,15 @@ def test_each_slow_path_is_named_and_the_heal_of_a_kill_is_not_told() -> None:
         "the network between Kafka and its clients is normal again",
         None,
     ]
+
+
+def test_times_never_run_backwards_when_a_link_is_confirmed_late() -> None:
+    shown = console(terminal=False)
+    lines = PlainLineOutput(RunTracker(), shown)
+    for each in STORY:
+        lines.observe(each)
+    lines.update_links(LINK_STATUSES)
+
+    times_s = [int(time) for time in re.findall(r"(?m)^ *([+-]?\d+) s  ", text(shown))]
+    assert times_s == sorted(times_s)
+    assert "link 0 fired: Kafka away (since -38 s)" in text(shown)

@@ -26,7 +26,9 @@ from lab.report.diff.sides import (
 from lab.report.diff.tables import build_diff_tables
 from lab.report.diff.terminal import screen_lines
 from tests.support import histories
+from tests.support.fix_runs import COLLAPSE
 from tests.support.histories import FLOOD, Story, cascade, constant, with_link
+from tests.support.recordings import recorded
 from tests.unit.report.test_failover_figures import stopped_node
 
 
@@ -325,3 +327,10 @@ def test_a_new_field_at_its_default_is_no_difference_but_a_seed_is(fields, rows)
     tables = build_diff_tables(of("A", "cascade"), side("B", cascade().asking(**fields)))
     settings = [table for table in tables if table.title == "Settings that differ"]
     assert [row.what for table in settings for row in table.rows] == rows
+
+
+def test_the_screen_of_a_fix_has_consul_and_vault_and_no_field_of_the_judging():
+    fixed = histories.baseline().asking(hypothesis_links=[3, 4], recovery_s_min=100, name="cascade")
+    text = screen_text(align_run("A", "A", recorded("example"), COLLAPSE), side("B", fixed))
+    assert ("Consul's p99, peak" in text, "Vault's outage" in text) == (True, True)
+    assert ("hypothesis_links" in text, "recovery_s_min" in text) == (False, False)

@@ -8,22 +8,25 @@ import pytest
 
 from lab.backends.judging import JudgedRun
 from lab.checkers.judge import judge
-from lab.checkers.verdict import DoubtResult
+from lab.checkers.verdict import DoubtResult, Verdict
 from lab.experiments.load import read_source
 from lab.history.sizing import CpuCaps
 from lab.report.common_time import CommonTime
 from lab.report.fix_effect import (
     FixEffect,
-    conclusion_lines,
     describe_harm,
+    judge_with_fix,
     link_effects,
     suggested_commands,
 )
 from lab.report.run.page import render_report
+from lab.report.sweep.conclusion import Conclusion
 from lab.studies.fix import FixTest
+from tests.support.attempts import one_per_round
 from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures, with_users_p99
 from tests.support.histories import with_link
 from tests.support.recordings import recorded, recorded_requests, renumbered
+from tests.support.screens import result_text
 
 
 def doubted(verdict, *numbers):
@@ -68,9 +71,10 @@ def test_harm_to_users_is_told_with_the_failures_of_both_runs(fixed, opening):
     assert "Without the fix, 230 of 1,000 requests and 13 of 100 deploys failed" in sentences
 
 
-def conclusion(fixed, unfixed=COLLAPSE, **fields):
+def conclusion(fixed, unfixed=COLLAPSE, *, verbose=False, **fields):
     effect = FixEffect(name="it", drawbacks=[], unfixed=[unfixed], **fields)
-    return " ".join(" ".join(conclusion_lines(effect, [fixed], simulated=False)).split())
+    text = result_text(recorded("example"), fixed, effect, room=60, verbose=verbose)
+    return " ".join(text.split())
 
 
 def test_slow_requests_are_reported_although_none_failed():
@@ -117,10 +121,10 @@ def test_a_doubt_about_the_run_without_the_fix_is_printed():
 
 def test_the_costs_begin_with_the_users_and_say_that_the_runs_differ_in_length():
     common_time = CommonTime.of(recorded("quota-fix"), recorded("example"))
-    text = conclusion(QUIET, common_time=common_time, caps=(None, None))
-    rows = ["differ in length", "users' requests", "deploys until", "lines lost", "caps in cores"]
+    text = conclusion(QUIET, common_time=common_time, caps=(None, None), verbose=True)
+    rows = ["users' requests", "deploys until", "lines lost", "caps in cores", "differ in length"]
     assert sorted(rows, key=text.index) == rows
-    assert "differ in length" not in conclusion(QUIET)
+    assert "differ in length" not in conclusion(QUIET, verbose=True)
 
 
 def test_a_run_without_recorded_requests_does_not_claim_to_have_spared_the_users():
@@ -130,16 +134,43 @@ def test_a_run_without_recorded_requests_does_not_claim_to_have_spared_the_users
 
 
 def test_a_run_without_a_verdict_still_shows_its_links_and_its_cost():
-    effect = FixEffect(
-        name="no-eviction", drawbacks=[], unfixed=[COLLAPSE], caps=(CpuCaps(0.15, 0.5, 0.09), None)
-    )
-    text = " ".join(
-        " ".join(conclusion_lines(effect, [doubted(NODES_LOST, 2, 3)], simulated=False)).split()
-    )
-    assert all(
-        words in text
-        for words in ("unknown: 2 (", "stopped: 4 (", "0.15, 0.5, 0.09 none", "lines lost")
-    )
+    fixed, caps = doubted(NODES_LOST, 2, 3), (CpuCaps(0.15, 0.5, 0.09), None)
+    text = conclusion(fixed, caps=caps)
+    assert all(words in text for words in ("starve unknown", "evicted stopped", "lines lost"))
+    assert "0.15, 0.5, 0.09 none" in conclusion(fixed, caps=caps, verbose=True)
+
+
+def test_a_fix_says_its_result_once_and_its_sizing_only_on_request():
+    text = conclusion(QUIET, caps=(None, None), changes=("a quota",))
+    assert text.startswith("it prevented the collapse")
+    assert "What the fix changes: a quota." in text
+    assert "Vault down stopped without the fix, Vault was down for 53 s" in text
+    assert text.count("Nodes NotReady") == 1
+    for words in ("The platform held", "caps in cores", "growth of the backlog", "planned for"):
+        assert words not in text
+
+
+def with_lines(verdict, lost, backlog=0):
+    counts = {"written": 1000, "lost": lost, "backlog": backlog, "delivered": 1000 - lost - backlog}
+    return verdict.model_copy(update={"logs": verdict.logs.model_copy(update=counts)})
+
+
+@pytest.mark.parametrize(("lost", "code"), [(210, 1), (5, 0)])
+def test_a_fix_that_loses_clearly_more_lines_than_its_control_fails(tmp_path, lost, code):
+    effect = FixEffect(name="it", drawbacks=[], unfixed=[COLLAPSE])
+    fixed = with_lines(QUIET, lost)
+    run = JudgedRun(tmp_path, recorded("example"), fixed).add_fix_effect(effect)
+
+    stored = Verdict.from_json((tmp_path / "verdict.json").read_text())
+    assert (run.exit_code, stored.as_expected) == (code, not code)
+    text = conclusion(judge_with_fix(effect, fixed))
+    assert f"{lost} log lines" in text.partition(". ")[0]
+    assert text.count("the run with the fix lost 21 % of the log lines") == code
+
+
+def test_lost_lines_are_not_final_while_others_are_still_waiting():
+    assert "lines lost 0 % so far" in conclusion(with_lines(QUIET, 0, backlog=200))
+    assert "so far" not in conclusion(with_lines(QUIET, 0))
 
 
 def test_the_stored_comparison_shows_the_caps_and_the_backlog_of_both_runs_on_the_page():
@@ -179,3 +210,12 @@ def test_only_a_collapse_of_the_unfixed_cascade_suggests_fixes():
             read_source("cascade"), ["stop_early=true"], [shlex.split(command)[4]]
         ).fixed.stop_early
     assert "your-platform.md" in page
+
+
+@pytest.mark.parametrize(("lost", "is_named"), [(210, True), (5, False)])
+def test_a_sweep_names_a_variant_that_held_but_lost_clearly_more_lines(lost, is_named):
+    runs = {("drops",): [with_lines(QUIET, lost)], ("keeps",): [with_lines(QUIET, 0)]}
+    text = " ".join(Conclusion.from_attempts(one_per_round(runs)).describe().split())
+    assert (
+        '"drops" lost up to 21 % of the log lines, against 0 % with "keeps".' in text
+    ) == is_named

@@ -240,7 +240,7 @@ CLAUSES = {
     ),
     r"(\d+) of (\d+) user requests failed": lambda _, n, of: (n, of) == count_user_requests(),
     r"(\d+) of (\d+) deploys failed": lambda p, n, of: (n, of) == (count_failed_deploys(p), 60),
-    r"no other link fired": lambda p: not p.failures,
+    r"nothing (?:else )?failed": lambda p: not p.failures,
     r"Nothing left its steady state in (\d+) s": lambda p, s: (
         not p.failures and p.starved == p.outage == NEVER and s == 240
     ),

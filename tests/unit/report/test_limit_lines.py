@@ -38,15 +38,25 @@ def printed(folder, story, limits, *, on_terminal):
 
 
 @pytest.mark.parametrize("on_terminal", [True, False])
-def test_the_limits_follow_the_headline_and_only_a_pipe_has_their_long_lines(tmp_path, on_terminal):
+def test_each_limit_is_printed_once_marked_for_a_person_or_plain_for_a_script(
+    tmp_path, on_terminal
+):
     lines = printed(tmp_path, baseline(), LIMITS, on_terminal=on_terminal)
-    assert lines[2:5] == MARKED
-    long_lines = [line.partition(",")[0] for line in lines if line.startswith("  limit ")]
-    assert long_lines == (
-        []
-        if on_terminal
-        else ["  limit median: kept", "  limit users' p99: broken", "  limit phantoms: unknown"]
-    )
+    plain = ["  limit median: kept", "  limit users' p99: broken", "  limit phantoms: unknown"]
+
+    named = [line for line in lines if any(limit["name"] in line for limit in LIMITS)]
+    assert [line.partition(",")[0] for line in named] == (MARKED if on_terminal else plain)
+    assert lines[2] == named[0]
+    assert "request_latency_ms_p99" in lines[lines.index(named[1]) + 1], "the reason follows"
+
+
+def test_a_pipe_has_the_line_of_every_limit_however_many_there_are(tmp_path):
+    names = [f"a long name {number} " * 8 + "end" for number in range(40)]
+    limits = [{**LIMITS[1], "name": name} for name in names]
+    lines = printed(tmp_path, cascade(), limits, on_terminal=False)
+    assert [line for line in lines if line.startswith("  limit ")] == [
+        f"  limit {name}: broken" for name in names
+    ]
 
 
 def test_a_dozen_limits_with_odd_names_fit_one_screen(tmp_path):

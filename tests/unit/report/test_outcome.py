@@ -5,8 +5,8 @@ import re
 import pytest
 
 from lab.report.run.page import render_report
-from lab.report.run.terminal import result_lines, screen_lines
 from tests.support.histories import baseline, cascade, contained, unknown
+from tests.support.screens import result_text
 
 KEPT = {"name": "reads", "series": "consul_read_ms", "max": 2000}
 BROKEN = KEPT | {"max": 1}
@@ -19,47 +19,47 @@ def limits_decide(limit):
 CASES = [
     (
         baseline,
-        "The run passed: the platform was expected to hold, and it did.",
+        "The platform held, as expected",
         "verdict held, expected held: as expected",
     ),
     (
         cascade,
-        "The run passed: the platform was expected to fail, and it did.",
+        "The platform collapsed, as expected",
         "verdict deviated, expected deviated: as expected",
     ),
     (
         lambda: contained().asking(expected={"verdict": "held"}),
-        "The run did not pass: the platform was expected to hold, but it did not.",
+        "but was expected to hold",
         "verdict deviated, expected held: NOT as expected",
     ),
     (
         lambda: baseline().asking(limits=[BROKEN]),
-        "The run did not pass, for these reasons:",
+        "The platform held, but a limit was broken",
         "verdict held, expected held: NOT as expected",
     ),
     (
         lambda: limits_decide(BROKEN),
-        "The run did not pass: the platform was expected to keep its limits, but it did not.",
+        "The platform broke its limit",
         "verdict deviated, expected held: NOT as expected",
     ),
     (
         unknown,
-        "The run is inconclusive: it cannot tell whether the platform behaves as expected.",
+        "This run has no verdict",
         "verdict unknown, expected",
     ),
 ]
 
 
 @pytest.mark.parametrize(("story", "sentence", "line"), CASES)
-def test_a_terminal_gets_a_sentence_and_a_pipe_the_line_for_scripts(story, sentence, line):
-    history, verdict = story().judged()
-    for on_terminal in (True, False):
-        for lines in (
-            screen_lines(history, verdict, 30, on_terminal=on_terminal),
-            result_lines(history, verdict, on_terminal=on_terminal),
-        ):
-            text = "\n".join(lines)
-            assert (f"\n{sentence}" in text, f"\n{line}" in text) == (on_terminal, not on_terminal)
+@pytest.mark.parametrize("verbose", [True, False])
+@pytest.mark.parametrize("on_terminal", [True, False])
+def test_the_result_is_said_once_and_only_a_pipe_has_the_line_for_scripts(
+    story, sentence, line, on_terminal, verbose
+):
+    text = result_text(*story().judged(), on_terminal=on_terminal, verbose=verbose)
+    first_line, _, rest = text.partition("\n")
+    assert (sentence in first_line, "The run passed" in rest) == (True, False)
+    assert (f"\n{line}" in text) != on_terminal
 
 
 @pytest.mark.parametrize("story", [story for story, _, _ in CASES])
@@ -81,7 +81,7 @@ def test_the_links_are_folded_only_where_limits_decide(story, is_folded):
         is_folded,
         False,
     )
-    assert ("quiet:" in "".join(screen_lines(history, verdict, 30))) != is_folded
+    assert ("quiet:" in result_text(history, verdict)) != is_folded
 
 
 def test_the_last_phase_does_not_promise_a_recovery():

@@ -74,6 +74,7 @@ def use_machine(monkeypatch, tmp_path):
         monkeypatch.setattr(calibration.execution, "execute", execute)
         console = FakeProgress()
         console.text = lambda *lines: machine.lines.extend(lines)
+        console.details = lambda *lines: machine.details.extend(lines)
         return console
 
     return use_machine

@@ -37,7 +37,7 @@ class Machine(FakeDocker):
             10,
             10,
         )
-        self.limits, self.pinned, self.lines = {}, {}, []
+        self.limits, self.pinned, self.lines, self.details = {}, {}, [], []
         self.clock = FakeClock()
         self.started_s = self.clock.now_s()
         self.has_pods_weight, self.had_weight_in_burst = False, None

@@ -434,3 +434,9 @@ def test_a_copy_of_a_builtin_is_corrected_like_the_builtin(name, tmp_path):
 def test_a_damaged_cache_or_that_of_an_older_version_is_measured_again(start, tmp_path, text):
     (tmp_path / CACHE_FILE).write_text(text)
     assert start(Machine(speed=5)).settings["corrections"]
+
+
+def test_the_details_of_the_sizing_need_verbose(start):
+    start(machine := Machine())
+    for words in ("microseconds of CPU", "for a flood of about"):
+        assert (words in str(machine.lines), words in str(machine.details)) == (False, True)
