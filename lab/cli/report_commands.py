@@ -9,9 +9,9 @@ import typer
 from lab.cli.help import VERDICT_EXIT_CODES, register_command
 from lab.cli.last_run import last_run_folder
 from lab.cli.options import LastRunArgument
-from lab.cli.output import OpenBrowserOption, open_in_browser
+from lab.cli.output import OpenBrowserOption, open_in_browser, write_output
 from lab.live.console import terminal
-from lab.results.table import KINDS, open_result
+from lab.results.table import KINDS, find_study, open_result
 
 
 @register_command(
@@ -41,17 +41,25 @@ def judge(run: LastRunArgument = None) -> None:
 def report(run: LastRunArgument = None, open_page: OpenBrowserOption = False) -> None:
     """Show the result of a stored run, and write its report.
 
-    Takes the folder of a run, a shipper test or a shipper fix, and judges it again. The page is a
+    Judges a run, a shipper test or a shipper fix again, or shows a sweep. The page is a
     single file and works offline. Standard output has only the page's path, unless `--verbose` is
     given. `lab judge` exits with the verdict's code instead of 0.
     """
-    result = open_result(run or last_run_folder(KINDS))
-    result.write_files()
-
+    folder = run or last_run_folder(KINDS)
     console = terminal()
     summary_console = console if console.verbose else terminal(on_stderr=True)
-    result.print_result(summary_console)
-    console.line(str(result.report))
 
+    if study := find_study(folder):
+        page = study.page_file
+        if not page.is_file():
+            write_output(page, study.page())
+        summary_console.line(*study.summary_lines(console.columns))
+    else:
+        result = open_result(folder)
+        page = result.report
+        result.write_files()
+        result.print_result(summary_console)
+
+    console.line(str(page))
     if open_page:
-        open_in_browser(result.report)
+        open_in_browser(page)

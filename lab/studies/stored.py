@@ -6,13 +6,14 @@ is missing, it is rendered again from the stored attempts.
 
 import json
 import os
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
-from lab.report.sweep.attempts import Attempt
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.page import render_page
 from lab.studies import runbooks
 from lab.studies.attempts import read_attempts, run_name
@@ -78,6 +79,14 @@ class StoredStudy:
             raise self._cannot_show(f"its {self.page_file.name} is missing")
         return self._render_sweep(self._read_sweep())
 
+    def summary_lines(self, columns: int) -> list[str]:
+        """Return a sweep's result for one screen. Any other study has it only on its page."""
+        if self.kind == SWEEP:
+            with suppress(Refused):  # The oldest format does not record the experiments.
+                study = self._read_sweep()
+                return results.summary_lines(study, self._read_attempts(study), columns)
+        return [f"The result of this {self.kind} is on its page."]
+
     def _read_sweep(self) -> Study:
         plan = self.plan()
         try:
@@ -91,24 +100,24 @@ class StoredStudy:
             raise self._cannot_show(cause) from error
         return Study("sweep", self.folder, plan, experiments)
 
-    def _render_sweep(self, study: Study) -> str:
-        plan = study.plan
-
+    def _read_attempts(self, study: Study) -> AttemptsByVariant:
         def read(run: PlannedRun) -> list[Attempt]:
-            if plan.is_simulated:
+            if study.plan.is_simulated:
                 return AttemptStore(study).read(run)
             return read_attempts(self.folder / run.folder_name, f"round {run.round}", run.round)
 
         runs = []
         for number in self._round_numbers():
             runs += [PlannedRun(number, variant) for variant in study.experiments]
+        return results.attempts_by_variant(study, runs, read)
 
-        attempts = results.attempts_by_variant(study, runs, read)
+    def _render_sweep(self, study: Study) -> str:
+        plan = study.plan
         return render_page(
             plan.experiment,
             plan.changes,
             plan.variant_columns,
-            attempts,
+            self._read_attempts(study),
             simulated=plan.is_simulated,
         )
 

@@ -62,10 +62,7 @@ def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole
     if console.verbose:
         console.line((folder / TABLE_FILE).read_text(encoding="utf-8"))
     else:
-        room = screen.LINES - LINES_BESIDE_RESULT
-        console.line("", *screen_lines(attempts, room, console.columns))
-        if study.plan.is_simulated:
-            console.line(SIMULATED_NOTICE)
+        console.line("", *summary_lines(study, attempts, console.columns))
 
     console.text(
         f"page: {folder / PAGE_FILE}, table: {folder / TABLE_FILE}, runs: {folder / CSV_FILE}"
@@ -76,6 +73,14 @@ def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole
         console.text(
             "Next: run the same command with a higher --repeat. It keeps the finished runs."
         )
+
+
+def summary_lines(study: Study, attempts: AttemptsByVariant, columns: int) -> list[str]:
+    """Return the conclusion and the main figures for one screen."""
+    lines = list(screen_lines(attempts, screen.LINES - LINES_BESIDE_RESULT, columns))
+    if study.plan.is_simulated:
+        lines.append(SIMULATED_NOTICE)
+    return lines
 
 
 def describe_early_stop(finished_rounds: int, rounds: int) -> str:

@@ -101,6 +101,19 @@ def test_the_screen_has_the_conclusion_and_only_the_figures_that_differ(
     assert all(first != second for first, second in rows[3:])
 
 
+def test_report_shows_a_sweep_and_other_commands_point_to_it(backends, lab):
+    result = lab(*VERSIONS).text.split("\n\n", 1)[1].partition("page: ")[0]
+    Path("here/sweep.html").unlink()
+
+    answer = lab("report", "here")
+    assert (answer.code, answer.out) == (0, "here/sweep.html\n")
+    assert "There is no winner" in result
+    assert result in answer.text
+    assert "There is no winner" in Path("here/sweep.html").read_text(encoding="utf-8")
+    for command in ("judge", "why"):
+        assert "try: lab report here" in lab(command, "here").text
+
+
 def test_runbooks_are_compared_by_sweep_as_by_the_older_command(lab: Lab) -> None:
     common = ("--repeat", "2", "--out", "here", "--dry-run")
     assert lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *common) == lab(
