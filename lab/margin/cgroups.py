@@ -61,7 +61,9 @@ class Cgroups:
     @classmethod
     def parse(cls, cadvisor: str, metrics: str, config: KubeletConfig) -> Self:
         """Read the answers of `/metrics/cadvisor` and `/metrics`, or raise `NoMargin`."""
-        paths = list(_values_by_cgroup(cadvisor, USAGE))
+        # cAdvisor omits the use of an idle cgroup, and the shares of one without the CPU controller.
+        shares = _values_by_cgroup(cadvisor, SHARES)
+        paths = list(shares | _values_by_cgroup(cadvisor, USAGE))
         pods = _find_cgroup(paths, PODS_NAME)
         if pods is None:
             raise NoMargin("The kubelet's metrics show no cgroup of all pods.", ON_THE_NODE_STEP)
@@ -72,7 +74,6 @@ class Cgroups:
             raise NoMargin("The kubelet's metrics do not show its cgroup.", ON_THE_NODE_STEP)
         runtime = _find_cgroup(outside_pods, RUNTIME_NAME) or kubelet
 
-        shares = _values_by_cgroup(cadvisor, SHARES)
         version = _cgroup_version(metrics, shares.get(kubelet))
         # cAdvisor shows 0 for a cgroup without the CPU controller.
         weights = {path: _file_weight(value, version) for path, value in shares.items() if value}

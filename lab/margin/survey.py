@@ -267,7 +267,7 @@ class _NodeReader:
         except Forbidden:
             self._mark_unknown(name, "You may not get nodes/proxy.", ROLE_STEP)
         except Unavailable as error:
-            reason = f"The kubelet did not answer: {error.cause}"
+            reason = f"The kubelet did not answer: {' '.join(error.cause.split())}"
             self._mark_unknown(name, reason, f"Try again, or ask it yourself: {RAW_REQUEST}")
         except (LookupError, TypeError, ValueError, AttributeError, ArithmeticError) as error:
             reason = f"The node's answer has an unexpected form: {type(error).__name__}: {error}"
@@ -293,7 +293,9 @@ class _PacedTransport:
             self._next_turn_s = turn_s + 1 / REQUESTS_PER_S
         self._clock.sleep(turn_s - self._clock.now_s())
 
-        options["headers"] = {**options["headers"], "Accept-Encoding": "gzip"}
+        # A kubelet refuses to send a log to a client that accepts only JSON.
+        accepted = {"Accept": "application/json, */*", "Accept-Encoding": "gzip"}
+        options["headers"] = {**options["headers"], **accepted}
         return self._transport.request(method, target, **options)
 
     def close(self) -> None:

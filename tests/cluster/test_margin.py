@@ -21,7 +21,7 @@ enforceNodeAllocatable: [pods, kube-reserved]
 """
 
 BURST_S = 60
-CAP_CORES = 0.1
+CAP_CORES = 0.2
 BUSY_LOOPS = "for i in 1 2 3 4; do (while :; do sleep 2; while [ -e /shared/burst ]; do :; done; done) & done; wait"
 
 
@@ -187,7 +187,8 @@ def nodes_lost_in_a_burst(cluster):
 def test_a_burst_takes_down_a_node_with_a_low_margin_unless_it_has_the_fix(cluster):
     make_starvable(cluster, dict.fromkeys(WORKERS, CAP_CORES))
     groups = cluster.margin()
-    assert max(groups[node]["figures"]["margin"] for node in WORKERS) < 0.3
+    assert set(groups[WORKERS[0]]["nodes"]) == set(WORKERS)
+    assert groups[WORKERS[0]]["figures"]["margin"] < 0.3
 
     lost = []
     for turn in range(len(WORKERS)):  # Each node runs without a fix, and with each form of it.

@@ -30,12 +30,15 @@ AUDIT_LOG = "/var/log/audit/audit.log"
 PERIOD_US = 500_000
 """This is the period of the cascade's caps."""
 
-KUBELET_UNIT = """
+SERVICE_UNIT = """
 [Service]
 Slice=system.slice
-ExecStartPre=sh -c 'cd /sys/fs/cgroup; for name in cpuset hugetlb; do [ ! -d $$name ] || mkdir -p $$name/system.slice; done'
+ExecStartPre=sh -c 'cd /sys/fs/cgroup; for name in cpuacct cpuset hugetlb; do ! mountpoint -q $$name || mkdir -p $$name/system.slice; done'
+ExecStartPre=sh -c 'cd /sys/fs/cgroup; ! mountpoint -q cpuacct || mkdir -p cpuacct/system.slice/%n'
+ExecStartPost=sh -c 'cd /sys/fs/cgroup; ! mountpoint -q cpuacct || echo $MAINPID >cpuacct/system.slice/%n/cgroup.procs'
 """
-"""To enforce a reservation on cgroup v1, the kubelet needs the slice in controllers that systemd leaves alone."""
+"""On cgroup v1, systemd leaves some controllers alone, and also cpuacct if the host mounts it apart from cpu. The kubelet needs
+system.slice in all of them to enforce a reservation, and the services in cpuacct to report their use."""
 
 AUDIT_POLICY = {
     "apiVersion": "audit.k8s.io/v1",
@@ -191,7 +194,8 @@ def usual_hosts(folder):
 def _write_config(cluster):
     cluster.shared.mkdir()
     files = {
-        "/etc/systemd/system/kubelet.service.d/slice.conf": KUBELET_UNIT,
+        "/etc/systemd/system/kubelet.service.d/slice.conf": SERVICE_UNIT,
+        "/etc/systemd/system/containerd.service.d/slice.conf": SERVICE_UNIT,
         network.CNI_CONFIG_FILE: network.cni_config("10.244.0.0/24"),  # No pod talks to another.
         "/shared/audit.yaml": json.dumps(AUDIT_POLICY),
     }
@@ -204,7 +208,8 @@ def _write_config(cluster):
     lab_config = main_config().document
     image = lab_config["nodes"][0]["image"]
     patches = [
-        {"kind": "KubeletConfiguration", "cgroupRoot": "/"},
+        # A kubelet that may not lower its OOM score, as on some hosts, does not report its own use.
+        {"kind": "KubeletConfiguration", "cgroupRoot": "/", "oomScoreAdj": 0},
         {"kind": "ClusterConfiguration", "apiServer": API_SERVER},
     ]
     config = {

@@ -101,7 +101,8 @@ class MockNode:
                 weight if self.version == 1 or not weight else 2 + (weight - 1) * 262_142 // 9_999
             )
             labels = f'container="",id="{path}",image="",name="",namespace="",pod=""'
-            lines.append(f"container_cpu_usage_seconds_total{{{labels}}} 12.5 1700000000000")
+            if self.pods or "kubepods" not in path:  # cAdvisor omits a use of 0.
+                lines.append(f"container_cpu_usage_seconds_total{{{labels}}} 12.5 1700000000000")
             lines.append(f"container_spec_cpu_shares{{{labels}}} {shares}")
         lines += 150 * self.pods * [f'container_other{{id="/kubepods.slice/{250 * "a"}"}} 1']
         return "\n".join([*lines, self.more_metrics, ""])
@@ -141,15 +142,18 @@ class MockCluster:
         self.denied = denied
         self.requests = []
 
-    def request(self, method, target, **_):
-        status, body = self.answer(method, target)
+    def request(self, method, target, headers, **_):
+        status, body = self.answer(method, target, headers["Accept"])
         return urllib3.HTTPResponse(io.BytesIO(body), status=status, preload_content=False)
 
     def close(self):
         pass
 
-    def answer(self, method, target):
+    def answer(self, method, target, accept):
         self.requests.append((self.clock.now_s(), method, target))
+        if "/containerLogs/" in target and "*/*" not in accept:
+            return 406, b"406: Not Acceptable"
+
         status, body = self._route(urlsplit(target).path, dict(parse_qsl(urlsplit(target).query)))
         return status, (body if isinstance(body, str) else json.dumps(body)).encode()
 
@@ -194,7 +198,7 @@ def served(cluster, folder, delay_s=0.0):
 
         def do_GET(self):
             cluster.clock.sleep(delay_s)
-            status, body = cluster.answer("GET", self.path)
+            status, body = cluster.answer("GET", self.path, self.headers["Accept"])
             self.send_response(status)
             if "gzip" in self.headers.get("Accept-Encoding", ""):
                 body = gzip.compress(body, 1)
