@@ -61,7 +61,7 @@ class Cgroups:
     @classmethod
     def parse(cls, cadvisor: str, metrics: str, config: KubeletConfig) -> Self:
         """Read the answers of `/metrics/cadvisor` and `/metrics`, or raise `NoMargin`."""
-        # cAdvisor omits the use of an idle cgroup, and the shares of one without the CPU controller.
+        # cAdvisor omits an idle cgroup's use, and the shares of one without the CPU controller.
         shares = _values_by_cgroup(cadvisor, SHARES)
         paths = list(shares | _values_by_cgroup(cadvisor, USAGE))
         pods = _find_cgroup(paths, PODS_NAME)
