@@ -296,12 +296,13 @@ def test_another_environment_keeps_its_packages(office, cache_with_uv, settings)
     subprocess.run([sys.executable, "-m", "venv", "--without-pip", other / ".venv"], check=True)
     (packages,) = other.glob(".venv/lib/*/site-packages")
     # With the locked package in place, `uv sync` needs no download before it deletes.
-    for content in (wheel("mine", "1", {}), WHEELS[LOCKED]):
+    for content in (wheel("mine", "1", {"mine.py": ""}), WHEELS[LOCKED]):
         with zipfile.ZipFile(io.BytesIO(content)) as archive:
             archive.extractall(packages)
+    (packages / "mine-1.dist-info" / "RECORD").write_text("mine.py,,\n")  # uv deletes these files.
 
     ran = office.bootstrap(PIP_FILE | settings, cache_with_uv, options=())
-    assert (packages / "mine-1.dist-info").exists()
+    assert (packages / "mine.py").exists()
     assert (ran.returncode, office.installed()) == (0, ["genuine"]), ran.stdout
 
 
