@@ -70,10 +70,10 @@ def up(
 ) -> None:
     """Start the lab: engine, images, cluster, platform.
 
-    The platform is Kafka, Consul, Vault and the load balancer. This takes about a minute. The first
-    time it also pulls the images, or builds them from package registries, which takes about 8
-    minutes on 2 cores. If the lab is already running, nothing changes. With `--context` it checks
-    that cluster, shows its plan, and puts the platform into the namespace lab there.
+    The platform is Kafka, Consul, Vault and the load balancer. The first start takes longest,
+    because it pulls the images, or builds them from package registries. If the lab is already
+    running, nothing changes. With `--context` it checks that cluster, shows its plan, and puts the
+    platform into the namespace lab there.
     """
     console = terminal()
     if target is None:

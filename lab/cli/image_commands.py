@@ -108,8 +108,8 @@ def build_command(
 ) -> None:
     """Build all images from package registries.
 
-    Continues an interrupted build. Takes about 8 minutes on 2 cores, and 15 where conda-forge does
-    not answer.
+    Continues an interrupted build. Where conda-forge does not answer, Kubernetes is compiled too,
+    which adds about 7 minutes on 2 cores.
     """
     is_on_request = any(option is not None for option in (consul, shipper, vault, runtime))
     if clean and is_on_request:

@@ -23,6 +23,7 @@ from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.images import auto, build
 from lab.images import state as images
 from lab.images.auto import REGISTRY_VARIABLE
+from lab.images.duration import DEFAULT_IMAGES_S
 from lab.images.needs import RUN_DISK_BYTES, needed_disk_bytes
 from lab.live.console import LabConsole
 from lab.platform.overlays import Overlay
@@ -218,7 +219,8 @@ def startup_time(*, light: bool = False) -> str:
         return "about a minute"
     if light and not images.missing_image_share():
         return "about two minutes, because two node images are built once"
-    return "up to about 10 minutes on 2 cores, because images must be pulled or built first"
+    minutes = 1 + round(DEFAULT_IMAGES_S / 60)
+    return f"up to {minutes} minutes on 2 cores, because images must be pulled or built first"
 
 
 def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:

@@ -38,8 +38,8 @@ def stamp_default_images(**made):
 
 
 def test_missing_images_count_once_and_only_on_kind():
-    assert describe_minutes([cascade()]) == "up to 17 minutes (9 to pull or build images first)"
-    assert describe_minutes([cascade(), cascade()]).startswith("up to 24 minutes (9 ")
+    assert describe_minutes([cascade()]) == "up to 20 minutes (12 to pull or build images first)"
+    assert describe_minutes([cascade(), cascade()]).startswith("up to 27 minutes (12 ")
     assert describe_minutes([cascade()], on_kind=False) == "about 8 minutes"
 
     stamp_default_images()
