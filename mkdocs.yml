@@ -43,6 +43,7 @@ nav:
       - Overview: index.md
       - start/install.md
       - start/concepts.md
+      - start/ci.md
       - start/troubleshooting.md
       - start/known-issues.md
   - The cascade:
@@ -63,7 +64,6 @@ nav:
       - shippers/destinations.md
       - shippers/scorecard.md
       - shippers/patches.md
-      - shippers/ci.md
       - Results: shippers/results.md
   - Experiments:
       - experiments/first-experiments.md
