@@ -12,7 +12,7 @@ from lab.images.programs import PROGRAMS
 from lab.images.table import IMAGES, ON_REQUEST_IMAGES
 
 DEFAULT_IMAGES_S = 720.0
-"""Building all images of a new cluster takes up to this long on 2 busy cores. Pulling is quicker."""
+"""Building all images of a new cluster takes about this long on 2 busy cores; pulling is faster."""
 
 ONE_IMAGE_S = 60.0
 """Pulling one further image, or building it from finished programs, takes up to this long."""

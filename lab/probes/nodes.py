@@ -105,6 +105,10 @@ def _increase(before: float | None, now: float | None) -> float | None:
 def core_wait_probe(nodes: Sequence[str], read: Callable[[str], CpuStalls], clock: Clock) -> Probe:
     """Return a probe of the share of time in which each node waited while its core ran other work.
 
+    That is the time in which the node had work but ran none, less its throttled time. The share is
+    below 0.1 on a node that only its cap throttles, and above 0.4 on one that other work starves.
+    Throttling that overlaps, on several cores or in several containers, makes it too low.
+
     A kernel without pressure stall information (PSI) gives no samples.
     """
     tracker: CounterTracker[CpuStalls] = CounterTracker(clock)

@@ -148,9 +148,7 @@ def test_the_first_test_on_containers_says_how_long_it_takes(
     monkeypatch.setattr("lab.images.state.missing_image_share", lambda **_: 1.0)
     pytester.makepyfile('def test_remedy(cascade_lab):\n    cascade_lab("cascade", quiet=[3])')
     shown = pytester.runpytest_inprocess("-p", "no:cacheprovider").stdout.str()
-    assert (
-        "up to 13 minutes on 2 cores, because images must be pulled or built first" in shown
-    )
+    assert "up to 13 minutes on 2 cores, because images must be pulled or built first" in shown
     assert started == ["reaper", "cluster"]
 
 

@@ -9,6 +9,7 @@ from lab.core.paths import project
 from lab.experiments.fixes import BEST_FIXES, FIXES
 from lab.report.sweep.attempts import Attempt
 from lab.report.sweep.tables import render_csv
+from scripts.manual.commands import SHARED_OPTIONS, all_commands
 from scripts.manual.stored_sweeps import count_failures, stored_sweep
 from scripts.manual.sweep_table import SWEEP_COLUMNS
 from scripts.update_docs import generate_part, manual_pages, regenerate_parts
@@ -20,6 +21,17 @@ from tests.support.fix_runs import COLLAPSE, NODES_LOST, QUIET, with_failures, w
 def test_a_page_is_up_to_date(page: Path) -> None:
     text = page.read_text(encoding="utf-8")
     assert regenerate_parts(text) == text, "run .venv/bin/python scripts/update_docs.py"
+
+
+@pytest.mark.slow
+def test_a_shared_option_has_the_same_help_in_every_command() -> None:
+    helps = {
+        (option.opts[0], option.help)
+        for _, command in all_commands()
+        for option in command.params
+        if option.opts[0] in SHARED_OPTIONS
+    }
+    assert sorted(name for name, _ in helps) == sorted(SHARED_OPTIONS)
 
 
 def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(
