@@ -7,14 +7,16 @@ The *backlog* is the logs that pile up while Kafka is paused, given in seconds o
 To save time, the pause is much shorter than the backlog, and the pods write faster meanwhile.
 """
 
-from typing import NamedTuple
+from typing import TYPE_CHECKING, NamedTuple
 
 from lab.experiments.experiment import Experiment
 from lab.experiments.model import BACKLOG_S_MAX
 from lab.experiments.time_lapse import shortest_pause_s
 from lab.history.sizing import CpuCaps
 from lab.sizing.corrections import BACKLOG_FIELD, OUTAGE_FIELD, reference_experiment
-from lab.sizing.measure import CpuUse
+
+if TYPE_CHECKING:  # The simulator uses this module, and must not load the clients of a cluster.
+    from lab.sizing.measure import CpuUse
 
 APP_NODES = 5
 """The number of app nodes in the lab's cluster (kind-config.yaml)."""
@@ -42,7 +44,7 @@ def plan_backlog(wanted_s: float) -> BacklogPlan:
 
 
 def backlog_for_cap(
-    cap_cores: float, use: CpuUse, line_cpu_s: float, drain_s: float
+    cap_cores: float, use: "CpuUse", line_cpu_s: float, drain_s: float
 ) -> BacklogPlan:
     """Return the backlog that the reference experiment ships in `drain_s` under this cap."""
     backlog_lines = drain_s * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
@@ -53,7 +55,7 @@ def backlog_for_cap(
 
 
 def backlog_for_run(
-    requested: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
+    requested: Experiment, caps: CpuCaps, use: "CpuUse", line_cpu_s: float
 ) -> BacklogPlan:
     """Return the backlog for the caps that a run has got, except as far as the user chose them.
 
@@ -66,7 +68,7 @@ def backlog_for_run(
 
 
 def planned_length_s(
-    experiment: Experiment, caps: CpuCaps, use: CpuUse, line_cpu_s: float
+    experiment: Experiment, caps: CpuCaps, use: "CpuUse", line_cpu_s: float
 ) -> float | None:
     """Return how long the flood should last, or None without a backlog or CPU to ship it."""
     lines_per_s = _shipped_lines_per_s(caps.app_cap_cores, use, line_cpu_s)
@@ -75,7 +77,7 @@ def planned_length_s(
     return round(experiment.time_lapse.lines / lines_per_s)
 
 
-def _shipped_lines_per_s(cap_cores: float, use: CpuUse, line_cpu_s: float) -> float:
+def _shipped_lines_per_s(cap_cores: float, use: "CpuUse", line_cpu_s: float) -> float:
     """Return how fast all sidecars together work off a backlog, on top of their steady load."""
     unused_cores = cap_cores - use.app_cores
     yielded_cores = SYSTEM_CPU_YIELDED_SHARE * use.system_cores

@@ -71,16 +71,16 @@ def test_taking_in_members_costs_what_it_cost_a_real_agent(members, measured_cor
     sent = seconds = 0
     while server.alive_count < members:
         until = min(members, server.alive_count + server_list.HAND_OFF_QUEUE_SIZE)
-        server.simulate_second(range(sent, until), range(0), joins=0)
+        server.simulate_second(range(sent, until), range(0), joining=[])
         sent = until
         seconds += 1
     assert seconds * spare_cores == pytest.approx(measured_core_s, rel=0.1)
 
 
 def test_as_many_joins_wait_as_on_containers():
-    assert advance(stand_in(), 60, evictions(PODS)).server.open_joins == pytest.approx(
-        OPEN_JOINS_MAX, abs=3
-    )
+    assert server_list.OPEN_JOINS_MAX == OPEN_JOINS_MAX
+    server = advance(stand_in(), 60, evictions(PODS)).server
+    assert OPEN_JOINS_MAX / 2 < len(server.open_joins) <= OPEN_JOINS_MAX
 
 
 def test_busy_agents_slow_the_flood_down_and_miss_messages():

@@ -8,7 +8,7 @@ Vault and of the deploys. If raft can commit c writes a second and gets u, then
 and the backlog grows by u - c each second. For example, with c = 1,000 and u = 500, a write takes
 twice its idle time. With u = 2,000, the backlog is 2 s long after two seconds, so the leader loses
 its lease, and there are no answers until the next one is elected. All requests also wait behind the
-answers to blocking queries (queries.py), and behind the joins of a stand-in (server_list.py).
+answers to blocking queries (queries.py), and behind a stand-in's members (server_list.py).
 
 The model has raft's timers for production (raft_multiplier 1), not the lab's, which are twice as
 long. Source: consul agent/ae/ae.go (an agent's own writes).
@@ -39,8 +39,8 @@ LEADER_LOST_AFTER_S = 1.5
 """The leader loses its lease after a heartbeat time-out of 1 s and a lease of 0.5 s."""
 ELECTION_DURATION_S = 2.0
 """An election takes one to two election time-outs of 1 s."""
-JOINS_WAITS_PER_WRITE = 0.4
-"""Behind a stand-in's joins, the ten writes of a login took as long as four single ones."""
+STAND_IN_WAITS_PER_WRITE = 0.4
+"""Under a stand-in's load, the ten writes of a login took as long as four single ones."""
 
 
 class ConsulServers:
@@ -93,9 +93,9 @@ class ConsulServers:
         return at_s < self.leaderless_until_s
 
     def extra_latency_ms(self) -> float:
-        """Return how long a request waits behind raft's backlog, the queries and the joins."""
+        """Return how long a request waits behind raft's backlog, the queries and a stand-in."""
         backlog_ms = 1000 * self.write_backlog / self.costs.raft_writes_per_s
-        return backlog_ms + self.queries.extra_latency_ms() + self._joins_wait_ms()
+        return backlog_ms + self.queries.extra_latency_ms() + self._stand_in_wait_ms()
 
     def draw_write_ms(self, at_s: float) -> float | None:
         """Return the latency of a write to the leader, or None if there is no leader."""
@@ -122,10 +122,10 @@ class ConsulServers:
 
         # Each latency includes the whole queue of queries, which in fact drains meanwhile.
         saved_ms = self.queries.saved_by_draining_ms(write_count)
-        saved_ms += (1 - JOINS_WAITS_PER_WRITE) * write_count * self._joins_wait_ms()
+        saved_ms += (1 - STAND_IN_WAITS_PER_WRITE) * write_count * self._stand_in_wait_ms()
         return own_ms + sum(writes_ms) - saved_ms
 
-    def _joins_wait_ms(self) -> float:
+    def _stand_in_wait_ms(self) -> float:
         return 0.0 if self.server_list is None else self.server_list.extra_latency_ms()
 
     def _draw_latency_ms(self, median_ms: float, spread: float) -> float:

@@ -2,8 +2,8 @@
 
 Messages about arrivals and deaths wait in the *hand-off queue*, and are dropped if that is full. A
 member whose death is dropped stays in the list as alive: it is a *phantom*. Some members also
-*join*, for which the server sends its whole list. The server's spare CPU is divided evenly among
-the open joins and the one thread that handles messages, and requests wait behind the joins.
+*join*, for which the server sends its whole list, and then lists them as alive. Its spare CPU is
+divided among the open joins and the thread that handles messages. Requests wait behind both.
 
 So the overload feeds itself: phantoms lengthen the list, a longer list keeps more joins open, and
 these leave less CPU for the deaths. For example, with 0.06 spare cores and 29 open joins, the
@@ -16,6 +16,7 @@ costs are those of Consul 1.2.2 on an AMD EPYC.
 """
 
 from collections import deque
+from collections.abc import Sequence
 
 import numpy as np
 
@@ -31,11 +32,15 @@ SNAPSHOT_MEMBERS_MAX = 2_260
 """With more living members, the snapshot exceeds 128 KiB, and is rewritten at each change."""
 SNAPSHOT_ENTRY_CORE_S = 0.45e-6
 """Rewriting takes this long for each living member, as an agent needed 22 s to take in 10,000."""
-LIST_ENTRY_CORE_S = 10e-6
-"""Sending the list takes this long for each member. It is fitted to when servers drop deaths."""
-JOINS_WAIT_SHARE = 0.22
-"""A request waits for this share of the work on the open joins. It is fitted to runs of
-`cascade`."""
+LIST_ENTRY_CORE_S = 2.5e-6
+"""Sending the list takes this long for each member. With 0.07 spare cores and 5,000 members, a
+server finished about five joins a second."""
+
+# These two are fitted to the latency of writes in runs of `cascade`.
+FULL_QUEUE_WAIT_MS = 900.0
+"""A request waits this long at a server whose hand-off queue is full, and less in proportion."""
+JOINS_WAIT_SHARE = 0.55
+"""It also waits for this share of the work on the open joins."""
 
 
 class ServerList:
@@ -45,29 +50,32 @@ class ServerList:
         self.alive_count = 0
         self.failed_count = 0
         self.deaths_dropped = 0
-        self.open_joins = 0.0
+        self.open_joins = deque[int]()  # These members wait for the list.
 
         self._spare_cores = spare_cores
         self._rng = rng
         self._statuses = [ABSENT] * members
         self._queue = deque[tuple[int, int]]()  # A message has a member and its new status.
-        self._handler_core_s = 0.0  # This is negative while a message is half done.
 
-    def simulate_second(self, arrivals: range, deaths: range, joins: float) -> None:
+        # Work that is half done at the end of a second makes its balance negative.
+        self._messages_balance_core_s = 0.0
+        self._joins_balance_core_s = 0.0
+
+    def simulate_second(self, arrivals: range, deaths: range, joining: Sequence[int]) -> None:
         """Receive one second's messages and joins, and spend one second's CPU on them."""
         self._receive(arrivals, deaths)
-        self.open_joins = min(OPEN_JOINS_MAX, self.open_joins + joins)
+        self.open_joins.extend(joining[: OPEN_JOINS_MAX - len(self.open_joins)])
 
         # The handler of messages gets its even share, and whatever the joins do not need.
-        even_share_core_s = self._spare_cores / (1 + self.open_joins)
+        even_share_core_s = self._spare_cores / (1 + len(self.open_joins))
         budget_core_s = max(even_share_core_s, self._spare_cores - self._joins_core_s())
         used_core_s = self._handle_messages(budget_core_s)
-
-        finished_joins = (self._spare_cores - used_core_s) / self._join_core_s()
-        self.open_joins = max(0.0, self.open_joins - finished_joins)
+        self._serve_joins(self._spare_cores - used_core_s)
 
     def extra_latency_ms(self) -> float:
-        return 1000 * JOINS_WAIT_SHARE * self._joins_core_s() / self._spare_cores
+        queue_ms = FULL_QUEUE_WAIT_MS * len(self._queue) / HAND_OFF_QUEUE_SIZE
+        joins_ms = 1000 * JOINS_WAIT_SHARE * self._joins_core_s() / self._spare_cores
+        return queue_ms + joins_ms
 
     def _receive(self, arrivals: range, deaths: range) -> None:
         """Queue the messages in random order, as far as there is room."""
@@ -81,32 +89,37 @@ class ServerList:
 
     def _handle_messages(self, budget_core_s: float) -> float:
         """Handle messages in their order, and return how much of the budget that took."""
-        self._handler_core_s += budget_core_s
-        while self._queue and self._handler_core_s > 0:
-            has_changed = self._apply(*self._queue.popleft())
-            self._handler_core_s -= MESSAGE_CORE_S
-            if has_changed and self.alive_count > SNAPSHOT_MEMBERS_MAX:
-                self._handler_core_s -= SNAPSHOT_ENTRY_CORE_S * self.alive_count
+        balance_core_s = self._messages_balance_core_s + budget_core_s
+        while self._queue and balance_core_s > 0:
+            balance_core_s -= self._apply(*self._queue.popleft())
 
-        unused_core_s = max(0.0, self._handler_core_s)
-        self._handler_core_s -= unused_core_s
-        return budget_core_s - unused_core_s
+        self._messages_balance_core_s = min(0.0, balance_core_s)
+        return budget_core_s - max(0.0, balance_core_s)
 
-    def _apply(self, member: int, status: int) -> bool:
-        """Return whether a message changed the list. The death of an unknown member does not."""
-        if status == ALIVE:
+    def _serve_joins(self, budget_core_s: float) -> None:
+        balance_core_s = self._joins_balance_core_s + budget_core_s
+        while self.open_joins and balance_core_s > 0:
+            balance_core_s -= self._list_core_s() + self._apply(self.open_joins.popleft(), ALIVE)
+        self._joins_balance_core_s = min(0.0, balance_core_s)
+
+    def _apply(self, member: int, status: int) -> float:
+        """Return the work for a message. The death of an unknown member changes nothing."""
+        old_status = self._statuses[member]
+        if (old_status, status) == (ABSENT, ALIVE):
             self.alive_count += 1
-        elif self._statuses[member] == ALIVE:
+        elif (old_status, status) == (ALIVE, DEAD):
             self.alive_count -= 1
             self.failed_count += 1
         else:
-            return False
+            return MESSAGE_CORE_S
 
         self._statuses[member] = status
-        return True
+        if self.alive_count > SNAPSHOT_MEMBERS_MAX:
+            return MESSAGE_CORE_S + SNAPSHOT_ENTRY_CORE_S * self.alive_count
+        return MESSAGE_CORE_S
 
     def _joins_core_s(self) -> float:
-        return self.open_joins * self._join_core_s()
+        return len(self.open_joins) * self._list_core_s()
 
-    def _join_core_s(self) -> float:
-        return MESSAGE_CORE_S + LIST_ENTRY_CORE_S * (self.alive_count + self.failed_count)
+    def _list_core_s(self) -> float:
+        return LIST_ENTRY_CORE_S * (self.alive_count + self.failed_count)

@@ -54,7 +54,9 @@ class StandIn:
         self.died = deaths.stop
         self._earlier_came.append(self.came)
 
-        self.server.simulate_second(arrivals, deaths, self._settings.join_share * len(arrivals))
+        share = self._settings.join_share
+        joining = [member for member in arrivals if int(share * (member + 1)) > int(share * member)]
+        self.server.simulate_second(arrivals, deaths, joining)
         self.agent_demand_cores = MESSAGE_CORE_S * (len(arrivals) + len(deaths))
         self._last_deaths = len(deaths)
 

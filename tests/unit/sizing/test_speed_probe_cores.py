@@ -27,7 +27,7 @@ from lab.sizing.node_sizing import NodeSizing
 def test_each_group_of_pinned_cores_is_probed(
     start, monkeypatch, app_cpus, core_cpus, groups, probed
 ):
-    world = start(Machine())
+    world = start(Machine(), "rest_of_pool.members=0")  # Its probes would start the stand-in.
     context = SimpleNamespace(kube=None)
     monkeypatch.setattr(kind_world, "standard_probes", lambda _: [])
     monkeypatch.setattr(kind_world.observation, "probe_context", lambda *_: context)
@@ -49,7 +49,7 @@ def test_consul_gets_the_cap_that_suits_its_own_cores():
         calibration = Calibration(
             machine="", use=use, line_cpu_s=line_cpu_s, core_node_slowdown=slowdown
         )
-        return backlog_and_consul_values(calibration)[CONSUL_MULTIPLE_FIELD]
+        return backlog_and_consul_values(calibration, drain_s=110)[CONSUL_MULTIPLE_FIELD]
 
     # Slower cores raise the core node's use, but not the work that a multiple of it buys.
     assert multiple(0.15, 40e-6, slowdown=1.5) == multiple(0.1, 40e-6, slowdown=1)
