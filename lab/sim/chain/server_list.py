@@ -23,7 +23,7 @@ import numpy as np
 from lab.sim.gossip.state import ABSENT, ALIVE, DEAD
 
 HAND_OFF_QUEUE_SIZE = 1024
-OPEN_JOINS_MAX = 32
+OPEN_JOINS_MAX = 64
 """The stand-in lets no more joins wait for one server (lab/workload/pool/stand_in.py)."""
 
 MESSAGE_CORE_S = 100e-6
