@@ -14,8 +14,8 @@ import pytest
 
 from lab.backends.existing.pull_secret import read_pull_secret
 from lab.core.errors import Refused
+from lab.deployments.pods import pod_log_tail
 from lab.live import command_log
-from lab.logs import containers
 from tests.support.shipper_inputs import (
     fluent_bit,
     kubernetes_object,
@@ -173,7 +173,7 @@ def test_a_shipper_test_hides_it(run, made_up, password, files, words):  # noqa:
     assert run(files, "shipper", "test", *words, "--scenario", "outage", "--out", "out").code == 1
 
     kube = SimpleNamespace(text=lambda _: f"cannot log in with {password}, retrying")
-    log = containers.pod_log_tail(kube, made_up.tests[0].deployments[0], "pod")
+    log = pod_log_tail(kube, made_up.tests[0].deployments[0], "pod")
     assert log == "cannot log in with ***, retrying"
 
 
