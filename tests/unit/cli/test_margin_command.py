@@ -36,11 +36,18 @@ def test_a_low_margin_is_printed_with_its_step_and_fails_a_job(lab, tmp_path, mo
     assert [group["nodes"] for group in groups] == [["busy"], ["calm"]]
 
 
+def full_node(name, cores):
+    pods_weight = 1250 * cores // 32
+    log = f"weights: /kubepods.slice={pods_weight} /system.slice={pods_weight // 3}\n"
+    node = MockNode(name, cores, pods=30, log=log)
+    node.weights["/kubepods.slice"] = pods_weight
+    return node
+
+
 @pytest.mark.timing
 @pytest.mark.parametrize("has_daemonset", [False, True])
 def test_a_thousand_nodes_take_under_a_minute_and_300_mb(tmp_path, has_daemonset):
-    log = "weights: /kubepods.slice=2500 /system.slice=833\n"
-    nodes = [MockNode(f"n{number}", 64 + number % 5, pods=30, log=log) for number in range(1000)]
+    nodes = [full_node(f"n{number}", 32 * (1 + number % 2)) for number in range(1000)]
     sidecar = {"name": "logs", "image": "vector", "env": 80 * [{"name": "A", "value": 40 * "a"}]}
     pods = [mock_pod(f"p{number}", "web", sidecar, owner="Job/web") for number in range(30_000)]
     if has_daemonset:
