@@ -80,7 +80,7 @@ def test_list_is_ordered_by_date_and_suggests_a_pair_that_can_be_compared(browse
         page.get_by_role("button", name="Compare A and B").click()
         assert page.locator(".side small").all_inner_texts() == ["b-older", "a-newer"]
         page.get_by_role("link", name="All runs").click()
-        page.get_by_role("link", name="a-newer").click()
+        page.get_by_role("link", name="a-newer", exact=True).click()
         page.get_by_role("link", name="All runs").click()
         assert page.url == address
 

@@ -30,7 +30,7 @@ _KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
     "": "context",
     "\\": "context",
 }
-_FIRST_KEY_OF_MAPPING = re.compile(r"(?<=: )\{[\w.-]+:(?= )")
+_FIRST_KEY_OF_MAPPING = re.compile(r"(?<=secret: )\{[\w.-]+:(?= )")
 """This matches `{secretName:` in `secret: {secretName: root}`."""
 _NEXT_STEP = "restore the file, or run lab shipper fix again"
 
