@@ -72,6 +72,7 @@ def test_first_printed_page_has_the_result_the_overview_and_the_experiment(brows
         page.emulate_media(media="print")
         page.set_viewport_size({"width": width, "height": height})
 
+        assert "replacement pods went to" in page.locator("header").inner_text()
         for part in ("h1", "#top-reasons", "#overview", ".about .hypothesis"):
             assert 0 < page.locator(part).last.evaluate(BOTTOM) <= height
         assert (
