@@ -16,6 +16,7 @@ from urllib.parse import unquote
 import typer
 
 from lab.backends.dispatch import format_run_command
+from lab.backends.existing.consul_load import changes_without_stand_in
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.help import flag, register_command
@@ -154,7 +155,8 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
 
     # The loader needs the folder only for a built-in experiment, whose name is known already.
     builtin_folder = out or _default_folder(experiment, shipper, world, target)
-    loader = ExperimentLoader(source, settings)
+    cluster_changes = changes_without_stand_in(source) if target else []
+    loader = ExperimentLoader(source, [*cluster_changes, *settings])
     loader = loader.with_stored_experiments(plan, parse_variants((), plan.arms), builtin_folder)
     spec = parse_search(plan, loader, at_least)
     _refuse_unsupported_range(spec, world, existing_cluster=target is not None)

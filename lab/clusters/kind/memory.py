@@ -23,6 +23,9 @@ COMPARED_SHIPPER_GIB = 0.042
 QUERY_GIB = 0.00014
 """Consul's servers and the client together need this much for a blocking query."""
 
+STAND_IN_GIB = 0.3
+"""This is an estimate for the stand-in, and for its members in the lists of Consul's processes."""
+
 NEIGHBOUR_CLUSTER_GIB = 0.7
 """This is an estimate for the control plane and the empty node of a further cluster."""
 
@@ -34,7 +37,6 @@ APP_NODES = 5
 
 # `lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`.
 CASCADE_PODS = 10
-CASCADE_QUERIES = 2000
 
 
 def needed_bytes(
@@ -42,21 +44,21 @@ def needed_bytes(
     agents_per_pod: int = 1,
     neighbour_clusters: int = 0,
     neighbour_pods: int = 0,
-    queries: int = CASCADE_QUERIES,
+    consul_load_gib: float = STAND_IN_GIB,
 ) -> int:
     """Return the memory that the engine's machine needs, by default for `cascade`.
 
-    `neighbour_pods` is per cluster, and `queries` counts Consul's blocking queries.
+    `neighbour_pods` is per cluster, and `consul_load_gib` is for blocking queries and a stand-in.
     """
     pod_gib = POD_GIB + (agents_per_pod - 1) * EXTRA_AGENT_GIB
-    workload_gib = pods * pod_gib + queries * QUERY_GIB
+    workload_gib = pods * pod_gib + consul_load_gib
     neighbours_gib = neighbour_clusters * (NEIGHBOUR_CLUSTER_GIB + neighbour_pods * POD_GIB)
     return round((PLATFORM_GIB + workload_gib + neighbours_gib + HEADROOM_GIB) * GIB)
 
 
 def needed_bytes_for_shipper_test() -> int:
     """Return the memory for a shipper test. A node's writer and shipper count as one pod."""
-    return needed_bytes(pods=APP_NODES, queries=0)
+    return needed_bytes(pods=APP_NODES, consul_load_gib=0)
 
 
 def needed_bytes_for(experiment: Experiment) -> int:
@@ -65,12 +67,13 @@ def needed_bytes_for(experiment: Experiment) -> int:
     neighbour = experiment.neighbour
 
     further_clusters = neighbour.clusters if neighbour.pods else experiment.clusters.count - 1
+    stand_in_gib = STAND_IN_GIB if experiment.rest_of_pool.members else 0.0
     base_bytes = needed_bytes(
         pods=workload.pods,
         agents_per_pod=workload.agents_per_pod,
         neighbour_clusters=further_clusters,
         neighbour_pods=neighbour.pods,
-        queries=workload.watches,
+        consul_load_gib=workload.watches * QUERY_GIB + stand_in_gib,
     )
 
     # `POD_GIB` includes one shipper. Each further one adds a container to every node or every pod.

@@ -113,7 +113,7 @@ def test_cleanup_removes_the_first_cluster_too_even_after_a_failed_start(docker,
 def test_further_control_planes_count_for_memory():
     assert (
         memory.needed_bytes_for(LARGE)
-        > memory.needed_bytes(LARGE.workload.pods, queries=0) + memory.GIB
+        > memory.needed_bytes(LARGE.workload.pods, consul_load_gib=0) + memory.GIB
     )
 
 
