@@ -44,7 +44,6 @@ def register_command(
     group: typer.Typer = LOADED_COMMANDS,
     verbose: bool = False,
     option_groups: OptionGroups | None = None,
-    extra_arguments: bool = False,
 ) -> Callable[[Any], Any]:
     """Return a decorator that registers a function as a command, and leaves it unchanged.
 
@@ -56,14 +55,12 @@ def register_command(
         group: the parent of a subcommand.
         verbose: adds the option `--verbose`, which the command reads as `console.verbose`.
         option_groups: sorts the options of a long help under headings.
-        extra_arguments: leaves unknown arguments to the command, which can then give a hint.
     """
 
     def register(function: Any) -> Any:
         add_to_group = group.command(
             name or get_command_name(function.__name__),
             cls=_grouped_command_class(option_groups) if option_groups else None,
-            context_settings={"allow_extra_args": extra_arguments},
             epilog=help_epilog(*examples, exits=exits, see=see),
         )
         add_to_group(_with_verbose_option(function) if verbose else function)

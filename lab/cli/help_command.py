@@ -8,7 +8,7 @@ from typing import Annotated, Any
 import typer
 
 from lab.cli.help import register_command
-from lab.cli.on_demand import OLDER_NAMES, write_command_list
+from lab.cli.on_demand import write_command_list
 from lab.core.errors import Refused
 
 CommandArgument = Annotated[
@@ -40,9 +40,7 @@ def _list_of_all_commands(root_context: Any) -> str:
     formatter = root_context.make_formatter()
     write_command_list(formatter, only_main=False)
 
-    older_names = ", ".join(f"{name} ({older.replacement})" for name, older in OLDER_NAMES.items())
     formatter.write_paragraph()
-    formatter.write_text(f"These names also work: {older_names}.")
     formatter.write_text(
         "lab help COMMAND explains one, and lab help --help lists files and variables."
     )

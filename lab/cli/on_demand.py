@@ -32,13 +32,6 @@ class CommandEntry(NamedTuple):
     is_main: bool
 
 
-class OlderName(NamedTuple):
-    """Describes a former command that keeps working, and names the command that does the same."""
-
-    module: str
-    replacement: str
-
-
 def _main(module: str, summary: str) -> CommandEntry:
     return CommandEntry(module, summary, is_main=True)
 
@@ -97,18 +90,11 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, CommandEntry]] = {
 }
 """This table has the commands, grouped and ordered as in the help. Add a new command here."""
 
-OLDER_NAMES = {
-    "compare-runbooks": OlderName("runbook_commands", "sweep --runbook"),
-    "pool": OlderName("sim_commands", "sim pool"),
-    "compare-worlds": OlderName("sim_commands", "sim compare"),
-    "validate": OlderName("sim_commands", "sim validate"),
-}
 
 COMMANDS = {
     name: entry for section in COMMANDS_BY_HELP_SECTION.values() for name, entry in section.items()
 }
 MODULE_BY_COMMAND = {name: entry.module for name, entry in COMMANDS.items()}
-MODULE_BY_COMMAND |= {name: older.module for name, older in OLDER_NAMES.items()}
 
 
 class LazyCommandGroup(TyperGroup):

@@ -9,7 +9,6 @@ from functools import partial
 from itertools import product
 from operator import itemgetter
 from pathlib import Path
-from shlex import quote
 from typing import Annotated
 
 import typer
@@ -19,7 +18,6 @@ from lab.backends.simulator import ensure_compiled
 from lab.cli.help import flag
 from lab.cli.output import path_option, write_output
 from lab.core import paths, screen
-from lab.core.errors import Refused
 from lab.core.formatting import pluralize
 from lab.live.console import LabConsole, terminal
 from lab.report.simulator.validation import render_page
@@ -133,7 +131,6 @@ def _simulate_pools(agents: int, seed: int, console: LabConsole) -> list[dict[st
 
 
 def validate(
-    context: typer.Context,
     quick: QuickOption = False,
     seeds: LifeguardSeedsOption = 2,
     out: ValidationPageOption = None,
@@ -143,12 +140,6 @@ def validate(
     Sources: SWIM, Lifeguard, memberlist's timers, the capacity law. The tolerances were fixed
     before the first run.
     """
-    # A user who types `lab validate FILE` means the command that checks experiment files.
-    if context.args:
-        files = " ".join(map(quote, context.args))
-        cause = "this command checks the simulator, and takes no file"
-        raise Refused(f"validate {files}", cause, f"lab experiments validate {files}")
-
     console = terminal()
     ensure_compiled(console)
     quick_seeds = QUICK_VALIDATION_SEEDS if quick else DEFAULT_VALIDATION_SEEDS

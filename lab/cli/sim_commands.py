@@ -1,8 +1,4 @@
-"""Groups the simulator's own commands as `lab sim`.
-
-Other modules define the three commands. This module registers each of them twice: as a subcommand,
-and under its older name at the top level, such as `lab pool` for `lab sim pool`.
-"""
+"""Groups the simulator's own commands as `lab sim`. Other modules define them."""
 
 import typer
 
@@ -24,33 +20,27 @@ sim_app = typer.Typer(
 LOADED_COMMANDS.add_typer(sim_app, name="sim")
 
 
-def _register_commands(group: typer.Typer, compare_name: str) -> None:
-    register_command(
-        "lab sim pool --agents 200",
-        "lab sim pool --agents 1000 --out pool.html",
-        see=("lab sim validate",),
-        group=group,
-        verbose=True,
-    )(pool)
+register_command(
+    "lab sim pool --agents 200",
+    "lab sim pool --agents 1000 --out pool.html",
+    see=("lab sim validate",),
+    group=sim_app,
+    verbose=True,
+)(pool)
 
-    register_command(
-        "lab sim compare runs/20260101T120000Z-cascade --out worlds.html",
-        see=("lab calibrate", "lab sim validate", "lab run"),
-        name=compare_name,
-        group=group,
-        verbose=True,
-    )(compare_worlds)
+register_command(
+    "lab sim compare runs/20260101T120000Z-cascade --out worlds.html",
+    see=("lab calibrate", "lab sim validate", "lab run"),
+    name="compare",
+    group=sim_app,
+    verbose=True,
+)(compare_worlds)
 
-    register_command(
-        "lab sim validate --quick",
-        "lab sim validate --out validation.html",
-        exits="0 every row passes or has a known deviation, 1 another row fails, 2 usage",
-        see=("lab sim compare", "lab sim pool"),
-        group=group,
-        verbose=True,
-        extra_arguments=True,
-    )(validate)
-
-
-_register_commands(sim_app, compare_name="compare")
-_register_commands(LOADED_COMMANDS, compare_name="compare-worlds")
+register_command(
+    "lab sim validate --quick",
+    "lab sim validate --out validation.html",
+    exits="0 every row passes or has a known deviation, 1 another row fails, 2 usage",
+    see=("lab sim compare", "lab sim pool"),
+    group=sim_app,
+    verbose=True,
+)(validate)

@@ -145,12 +145,7 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
             cause = "--runbook only works with --set, --repeat, --out and --dry-run"
             raise Refused("compare runbooks", cause, "remove the other options")
 
-        # Other sweeps start faster without this import.
-        from lab.cli.runbook_commands import compare_runbooks  # noqa: PLC0415
-
-        compare_runbooks(
-            runbooks, out, experiment=experiment, changes=changes, repeat=repeat, dry_run=dry_run
-        )
+        _compare_runbooks(runbooks, experiment, changes or [], out, repeat, dry_run=dry_run)
         return
 
     source = read_source(experiment)
@@ -194,6 +189,28 @@ def container_runner(
     from lab.studies.containers import ContainerRunner  # noqa: PLC0415
 
     return ContainerRunner(study, loader, console, target)
+
+
+def _compare_runbooks(
+    runbooks: list[str],
+    experiment: str,
+    changes: list[str],
+    out: Path,
+    repeat: int,
+    *,
+    dry_run: bool,
+) -> None:
+    # Other sweeps start faster without this import.
+    from lab.studies.runbooks import plan_comparison  # noqa: PLC0415
+
+    comparison = plan_comparison(runbooks, experiment, changes, out)
+    if dry_run:
+        comparison.print_plan(repeat, terminal())
+        return
+
+    unknown_runs = comparison.run(repeat, terminal())
+    if unknown_runs:
+        raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
 
 
 def _refuse_unsupported_sweep(

@@ -14,7 +14,6 @@ import typer
 
 from lab.cli.help import long_name_of
 from lab.cli.main import app
-from lab.cli.on_demand import OLDER_NAMES
 from scripts.manual.markdown import BLOCK_COLUMNS, code_block, markdown_table
 
 SHARED_OPTIONS = (
@@ -30,18 +29,10 @@ SHARED_OPTIONS = (
 
 
 def render() -> str:
-    """Return a section for each command. An older name of a command only gets a row in a table."""
-    current_by_older_path = {
-        f"lab {older}": f"lab {current}" for older, (_, current) in OLDER_NAMES.items()
-    }
-
+    """Return a section for each command."""
     blocks = ["## Shared options", _shared_options_table()]
     for path, command in all_commands():
-        if path not in current_by_older_path:
-            blocks += _command_blocks(path, command)
-
-    rows = [(f"`{older}`", f"`{current}`") for older, current in current_by_older_path.items()]
-    blocks += ["## Older names", markdown_table(("still works", "see"), rows)]
+        blocks += _command_blocks(path, command)
     return "\n\n".join(blocks)
 
 

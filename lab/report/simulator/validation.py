@@ -1,4 +1,4 @@
-"""Renders the page of `lab validate`, which compares the simulator with published results.
+"""Renders the page of `lab sim validate`, which compares the simulator with published results.
 
 Each row has a small plot on a logarithmic scale, with the published value in the middle.
 """

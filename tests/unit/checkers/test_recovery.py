@@ -5,18 +5,23 @@ import csv
 import pytest
 
 from lab.backends.judging import judge_and_report
-from lab.cli.runbook_commands import compare_runbooks
 from lab.core.formatting import NBSP
 from lab.experiments.runbook_files import load_runbook
 from lab.history.history import History
+from lab.live.console import terminal
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.runner.link_judge import judge_so_far
+from lab.studies.runbooks import plan_comparison
 from tests.support import histories
 from tests.support.histories import END
 
 BACK_S = 184.0
 """In `contained`, the last terminating pod is gone at this time, which is after every link has recovered."""
+
+
+def compare_runbooks(runbooks, out, repeat=1):
+    assert not plan_comparison(runbooks, "rehearsal", [], out).run(repeat, terminal())
 
 
 def acted(story, action, started_s, ended_s=None, *, step=0, **trigger):

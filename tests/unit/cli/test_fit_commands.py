@@ -1,4 +1,4 @@
-"""`lab calibrate --sim` finds the costs that runs were made with; `lab compare-worlds` says which runs the fit has seen."""
+"""`lab calibrate --sim` finds the costs that runs were made with; `lab sim compare` says which runs the fit has seen."""
 
 import re
 from pathlib import Path
@@ -32,11 +32,11 @@ def test_a_fit_is_kept_with_its_runs_and_a_comparison_says_which_runs_it_has_see
     fitted = lab("calibrate", "--sim", "one", "two")
     assert "line_shipped_s 0.0002" in " ".join(fitted.text.split())
     assert "no run has a fault" in fitted.text
-    assert lab("compare-worlds", "held-out", "--seeds", "2", "--out", "worlds.html").code == 0
+    assert lab("sim", "compare", "held-out", "--seeds", "2", "--out", "worlds.html").code == 0
     assert "Independent test" in Path("worlds.html").read_text()
     assert (
         "NOT an independent test: the simulator was fitted to one."
-        in lab("compare-worlds", "one", "held-out", "--seeds", "2").text
+        in lab("sim", "compare", "one", "held-out", "--seeds", "2").text
     )
 
 
@@ -45,7 +45,7 @@ def test_runs_with_an_unknown_verdict_are_left_out(lab: Lab) -> None:
         as_real(Path(name), load_experiment("baseline", SHORT))
     history = Path("doubtful/history.jsonl")
     history.write_text(re.sub(r'("unaccounted": ?)0', r"\g<1>5", history.read_text()))
-    compared = lab("compare-worlds", "good", "doubtful", "--seeds", "2").text
+    compared = lab("sim", "compare", "good", "doubtful", "--seeds", "2").text
     assert "left out doubtful" in compared
     assert "Lab: 1 runs on containers (good)" in compared
     assert "the verdict of every run is unknown" in lab("calibrate", "--sim", "doubtful").text
@@ -70,12 +70,12 @@ def test_what_cannot_be_fitted_or_compared_is_refused(lab: Lab) -> None:
         *(f"--set={change}" for change in SHORT),
     )
     assert "it is a simulated run" in lab("calibrate", "--sim", "simulated").text
-    assert "it is a simulated run" in lab("compare-worlds", "simulated").text
+    assert "it is a simulated run" in lab("sim", "compare", "simulated").text
     assert "it is not a run" in lab("calibrate", "--sim", ".").text
     assert (
         "they ran different experiments"
-        in lab("compare-worlds", RECORDED_RUN_FOLDER, "simulated").text
+        in lab("sim", "compare", RECORDED_RUN_FOLDER, "simulated").text
     )
     for damaged in ("{}", store.BUILTIN_CALIBRATION.read_text().replace("pod_cores", "speed")):
         Path(store.USER_CALIBRATION_FILE).write_text(damaged)
-        assert "fit it again" in lab("compare-worlds", RECORDED_RUN_FOLDER).text
+        assert "fit it again" in lab("sim", "compare", RECORDED_RUN_FOLDER).text

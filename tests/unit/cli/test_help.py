@@ -73,11 +73,6 @@ def test_long_lists_of_options_are_grouped(lab, command):
     )
 
 
-def test_validate_with_a_file_names_the_command_that_checks_files(lab):
-    answer = lab("validate", "my file.yaml")
-    assert (answer.code, "try: lab experiments validate 'my file.yaml'" in answer.text) == (2, True)
-
-
 @pytest.mark.parametrize(
     "path",
     sorted(

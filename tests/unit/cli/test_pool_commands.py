@@ -1,4 +1,4 @@
-"""Tests the tables, pages and exit codes of `lab pool` and `lab validate`."""
+"""Tests the tables, pages and exit codes of `lab sim pool` and `lab sim validate`."""
 
 from pathlib import Path
 
@@ -23,7 +23,7 @@ def test_every_arm_has_its_row_in_the_terminal_and_on_the_page(
         "lab.backends.parallel.results_as_completed",
         lambda jobs, *_: [(name, job()) for name, job in reversed(jobs.items())],
     )
-    text = lab("pool", "--agents", "40", "--out", "pool.html", "--verbose").text
+    text = lab("sim", "pool", "--agents", "40", "--out", "pool.html", "--verbose").text
     heads, *rows = (line.split(" | ") for line in text.splitlines() if " | " in line)
     old, new, _, _, per_node, *_ = (dict(zip(heads[1:], row[1:], strict=True)) for row in rows)
     assert [row[0] for row in rows] == [arm.name for arm in study.POOL_VARIANTS]
@@ -47,7 +47,7 @@ def test_a_row_that_does_not_pass_fails_unless_it_is_explained(
         ValidationRow(target, 2.0, "derived", 1.8, 2.2, (3.0, 3.0)),
     ]
     monkeypatch.setattr(validate, "QUICK_COMPARISONS", {"some rows": lambda _: rows})
-    answer = lab("validate", "--quick", "--out", "page.html")
+    answer = lab("sim", "validate", "--quick", "--out", "page.html")
     assert answer.code == code
     assert (
         "periods | 2 | 2 | 1.752 .. 2.248 | 1.8 .. 2.2 | pass"

@@ -114,11 +114,10 @@ def test_report_shows_a_sweep_and_other_commands_point_to_it(backends, lab):
         assert "try: lab report here" in lab(command, "here").text
 
 
-def test_runbooks_are_compared_by_sweep_as_by_the_older_command(lab: Lab) -> None:
+def test_runbooks_are_compared_only_with_each_other(lab: Lab) -> None:
     common = ("--repeat", "2", "--out", "here", "--dry-run")
-    assert lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *common) == lab(
-        "compare-runbooks", "add-app-cpu", *common
-    )
+    planned = lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *common)
+    assert (planned.code, "add-app-cpu" in planned.text) == (0, True)
     assert (
         lab(
             "sweep", "rehearsal", "--runbook", "add-app-cpu", "--vary", "outage_s=1,2", *common
