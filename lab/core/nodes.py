@@ -84,10 +84,6 @@ class BackgroundScript:
     group: str = ""
 
 
-Loop = BackgroundScript
-"""Users' faults may import the class under this released name."""
-
-
 class Nodes:
     """Reads and acts on the nodes of one cluster, by node name.
 

@@ -29,7 +29,6 @@ Period = Annotated[float, Field(ge=1, le=600)]
 long."""
 
 _UNIT_SYMBOLS = {SECONDS: "s", MILLISECONDS: "ms", BYTES: "B"}
-_EFFECT_CHECK_NAMES = ("has_effect", "witness")
 
 
 class Action(Strict, ABC):
@@ -63,16 +62,6 @@ class Action(Strict, ABC):
     heal_at_s: Seconds = Field(45, description="must be after inject_at_s")
 
     _seed: int = PrivateAttr(0)
-
-    def __init_subclass__(cls, **kwargs: Any) -> None:
-        """Keep `witness` as a second name of `has_effect`, which users' faults define and call."""
-        super().__init_subclass__(**kwargs)
-
-        # The nearest class that defines either name decides what both names mean.
-        nearest = next(base for base in cls.__mro__ if vars(base).keys() & _EFFECT_CHECK_NAMES)
-        method = vars(nearest).get("has_effect") or vars(nearest)["witness"]
-        for name in _EFFECT_CHECK_NAMES:
-            setattr(cls, name, method)
 
     @model_validator(mode="after")
     def _require_heal_after_inject(self) -> Self:

@@ -57,11 +57,6 @@ class InjectedFault:
         return self.changes.get("injected", math.inf)
 
     @property
-    def witnessed_s(self) -> float:
-        """Return when the fault's effect was seen from outside."""
-        return self.changes.get("witnessed", math.inf)
-
-    @property
     def healed_s(self) -> float:
         """Return when the fault was confirmed as healed."""
         return self.changes.get("healed", math.inf)

@@ -21,12 +21,6 @@ KIND_BUILD = "ha770c72_0"
 NODE_DIGEST = "sha256:08497ee19eace7b4b5348db5c6a1591d7752b164530a36f855cb0f2bdcbadd48"
 """kind's release notes give this digest for the node image. kind reuses the tag for others."""
 
-ETCD = "3.6.5"
-"""kubeadm of the Kubernetes version above expects this etcd."""
-
-COREDNS = "1.12.4"
-"""This version is compiled if conda-forge does not answer, with only the plugins that a cluster
-needs (images/coredns)."""
 
 COREDNS_PREBUILT = "1.8.4"
 """This is the only version in conda-forge. It rejects kubeadm's Corefile, so

@@ -9,7 +9,6 @@ import json
 
 from lab.agent.commands import Handlers
 from lab.agent.protocol import Transport, send
-from lab.core import paths
 
 INOTIFY_INSTANCES = 2048
 """With cgroup v2, containerd takes an instance for each container, so the 512 that kind recommends
@@ -19,8 +18,6 @@ LAB_ADDRESS_RANGE = "198.19.0.0/16"
 """This is the upper half of RFC 2544's benchmark range, which no real network uses. Proxies that
 hand out fake addresses (sing-box, Clash) start in the lower half."""
 
-LEGACY_ADDRESS_RANGE = "198.18.0.0/15"
-"""A saved record without the key `blackhole` stands for a route to this range."""
 
 SAVED_SETTINGS_NAME = "machine"
 """The node agent saves the old values under this name, on the engine's machine."""
@@ -29,7 +26,7 @@ SAVED_SETTINGS_NAME = "machine"
 def apply_host_settings(agent: Transport) -> None:
     """Save the old values, then raise the inotify limit and add the route. Idempotent."""
     # A second call must not save the lab's own values as the old ones.
-    if not _read_saved_settings(agent):
+    if not send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME):
         old_values = {
             "inotify_instances": send(agent, Handlers.raise_inotify, at_least=0),  # It only reads.
             "blackhole": send(agent, Handlers.has_blackhole, cidr=LAB_ADDRESS_RANGE),
@@ -42,24 +39,12 @@ def apply_host_settings(agent: Transport) -> None:
 
 def restore_host_settings(agent: Transport) -> None:
     """Undo `apply_host_settings`, but keep a route that was there before. Idempotent."""
-    saved = _read_saved_settings(agent)
+    saved = send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME)
     if not saved:
         return
 
     old_values = json.loads(saved)
     send(agent, Handlers.restore_inotify, instances=old_values["inotify_instances"])
 
-    if "blackhole" not in old_values:
-        send(agent, Handlers.blackhole, cidr=LEGACY_ADDRESS_RANGE, there=False)
-    if not old_values.get("blackhole"):
+    if not old_values["blackhole"]:
         send(agent, Handlers.blackhole, cidr=LAB_ADDRESS_RANGE, there=False)
-
-
-def _read_saved_settings(agent: Transport) -> str:
-    """Return the old values as JSON, from the node agent or else the state folder; "" if none."""
-    saved: str = send(agent, Handlers.load_text, name=SAVED_SETTINGS_NAME)
-    if saved:
-        return saved
-
-    local_file = paths.STATE / "host.json"
-    return local_file.read_text(encoding="utf-8") if local_file.exists() else ""

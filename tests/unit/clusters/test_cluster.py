@@ -236,10 +236,3 @@ def test_a_foreign_route_is_kept():
     host.apply_host_settings(agent)
     host.restore_host_settings(agent)
     assert ("blackhole", {"cidr": host.LAB_ADDRESS_RANGE, "there": False}) not in agent.asked
-
-
-def test_the_route_of_an_earlier_version_is_removed():
-    agent = FakeAgent()
-    (paths.STATE / "host.json").write_text('{"inotify_instances": 128}')
-    host.restore_host_settings(agent)
-    assert ("blackhole", {"cidr": "198.18.0.0/15", "there": False}) in agent.asked

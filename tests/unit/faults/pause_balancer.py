@@ -29,5 +29,5 @@ class PauseBalancer(Fault):
     def is_active(self, cluster: "Cluster") -> bool:
         return cluster.nodes.stopped([cluster.core], "haproxy")
 
-    def witness(self, cluster: "Cluster") -> bool:
+    def has_effect(self, cluster: "Cluster") -> bool:
         return self.is_active(cluster)

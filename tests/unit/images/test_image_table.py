@@ -108,8 +108,6 @@ def test_every_dockerfile_base_is_in_the_image_table():
         ("vault", f"github.com/hashicorp/vault v{versions.VAULT}"),
         (versions.VAULT_RAFT_RECIPE, f"github.com/hashicorp/vault v{versions.VAULT_RAFT}"),
         ("consul-template", f"github.com/hashicorp/consul-template v{versions.CONSUL_TEMPLATE}"),
-        ("coredns", f"github.com/coredns/coredns v{versions.COREDNS}"),
-        ("coredns", f"go.etcd.io/etcd/server/v3 v{versions.ETCD}"),
     ],
 )
 def test_the_pins_agree_with_the_versions(recipe, pin):

@@ -603,7 +603,7 @@ def test_waiting_for_the_effect_of_one_fault_delays_no_other(
     harness.world.sizing = FakeSizing(experiment().model_copy(update={"faults": [first, second]}))
     assert harness.run().error is None
     paused, killed = harness.history.faults
-    assert killed.injected_s <= paused.witnessed_s <= paused.healed_s
+    assert killed.injected_s <= paused.changes["witnessed"] <= paused.healed_s
 
 
 def test_the_history_says_which_probes_ran_and_what_a_fault_does(done: Harness) -> None:
