@@ -10,7 +10,7 @@ lines went, in total and in one `_Row` for each measured shipper. The counts add
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from typing import Any, NamedTuple, TypedDict
+from typing import Any, NamedTuple, TypedDict, cast
 
 from pydantic import Field
 
@@ -19,27 +19,25 @@ from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     peak_value,
-    present_values,
     samples_between,
     steady_peak,
     steady_values,
     timed_values,
 )
+from lab.history import older
 from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 from lab.history.pod_changes import is_eviction
 
 NORMAL_LAG_S = 2.0
 """A shipper has caught up once it lags by at most this much more than in the steady phase."""
-PROGRESS_WINDOW_S = 60.0
-"""Unless its row says otherwise, a shipper is stuck if its backlog did not shrink in this time."""
 
 MissingPeriod = tuple[float, float, float]
 """When missing lines were written: begin and end on the run clock, and the missing share."""
 
 
 class _Row(TypedDict):
-    """Holds one shipper's counts of lines. `_upgrade_row` adds the keys that older ones lack."""
+    """Holds one shipper's counts of lines. `_read_row` adds the keys that older ones lack."""
 
     shipper: str
     written: int
@@ -153,7 +151,9 @@ def read_log_accounting(history: History) -> Logs | None:
         return None
 
     counts = {name: int(accounting.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
-    return Logs(lost=_count_lost(counts), filtered=_count_filtered(accounting.fields), **counts)
+    return Logs(
+        lost=_count_lost(counts), filtered=older.filtered_lines(accounting.fields), **counts
+    )
 
 
 def shipper_results(history: History, times: RunTimes | None) -> list[ShipperResult]:
@@ -210,7 +210,7 @@ def _shipper_result(
         (round(counted_at_s - begin_ago_s, 1), round(counted_at_s - end_ago_s, 1), share)
         for begin_ago_s, end_ago_s, share in stored_row["missing_periods"]
     ]
-    row = _upgrade_row(stored_row, missing_periods, history, times)
+    row = _read_row(stored_row, counted_at_s, history, times)
     name = row["shipper"]
 
     had_evictions = any(is_eviction(event) for event in history.events_of("pod"))
@@ -239,11 +239,6 @@ def _shipper_result(
 
 def _count_lost(counts: Mapping[str, Any]) -> int:
     return int(counts["dropped"] + counts["gone_with_pod"] + counts["unaccounted"])
-
-
-def _count_filtered(counts: Mapping[str, Any]) -> int:
-    filtered = counts.get("filtered")  # Older histories do not count these lines.
-    return filtered if isinstance(filtered, int) else 0
 
 
 def _cpu_us_per_line(row: _Row, history: History) -> float | None:
@@ -279,44 +274,13 @@ def _measure_catch_up(row: _Row, history: History, times: RunTimes) -> _CatchUp:
     )
 
 
-# Rows of older histories
-
-
-def _upgrade_row(
-    stored: _Row, missing: Sequence[MissingPeriod], history: History, times: RunTimes
-) -> _Row:
-    row = stored.copy()
-    if "unsent_at_pod_end" not in stored:
-        # Such a row counted the lines of evicted pods as a backlog until the pods were deleted.
-        if stored.get("stuck") and _are_missing_since_eviction(missing, history):
-            row["gone_with_pod"] += row["backlog"]
-            row["backlog"] = 0
-        row["unsent_at_pod_end"] = row["gone_with_pod"]
-
-    row["filtered"] = _count_filtered(row)
-    row["stuck"] = row["backlog"] != 0 and _is_stuck(row, history, times)
-    return row
-
-
-def _are_missing_since_eviction(missing: Sequence[MissingPeriod], history: History) -> bool:
-    """Return whether an evicted pod still exists, and no line went missing before the evictions."""
-    if not missing:
-        return False
-
+def _read_row(stored: _Row, counted_at_s: float, history: History, times: RunTimes) -> _Row:
     pod_events = list(history.events_of("pod"))
     evicted_at_s = {event["pod"]: event.at_s for event in pod_events if is_eviction(event)}
-    deleted = {event["pod"] for event in pod_events if event["change"] == "deleted"}
-    still_terminating = evicted_at_s.keys() - deleted
+    deleted_pods = {event["pod"] for event in pod_events if event["change"] == "deleted"}
+    undelivered = history.samples("shipper_undelivered_lines", stored["shipper"])
 
-    first_missing_s, _, _ = missing[0]
-    return bool(still_terminating) and first_missing_s >= min(evicted_at_s.values())
-
-
-def _is_stuck(row: _Row, history: History, times: RunTimes) -> bool:
-    if "stuck" in row:
-        return bool(row["stuck"])
-
-    undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
-    recent = samples_between(undelivered, times.end_s - PROGRESS_WINDOW_S, times.end_s)
-    lines = present_values(recent)
-    return not lines or lines[-1] >= max(lines)  # Without samples, nothing shows any progress.
+    row = older.upgrade_shipper_row(
+        stored, counted_at_s, evicted_at_s, deleted_pods, undelivered, times.end_s
+    )
+    return cast("_Row", row)

@@ -139,7 +139,7 @@ that these two spared the users."""
 BEST_SIMULATED_FIXES = ("kubelet-weight", "sidecar-limit")
 """The fixes that a simulated collapse suggests, because the simulator has no quota on Kafka."""
 
-_EXPECT_HELD = ["expected.verdict=held", "expected.links=[]"]
+EXPECT_HELD = ["expected.verdict=held", "expected.links=[]"]
 
 
 def find_fix(name: str) -> PlatformFix:
@@ -205,7 +205,7 @@ def expect_to_hold(unfixed: Experiment) -> list[str]:
     links = whole_platform_links(unfixed)
     if links:
         overrides.append(f"hypothesis_links={json.dumps(links, separators=(',', ':'))}")
-    overrides += _EXPECT_HELD
+    overrides += EXPECT_HELD
 
     # Without expected links, `stop_early` is only valid together with `recovery_s_min`.
     if unfixed.stop_early and unfixed.recovery_s_min is None:
@@ -239,27 +239,3 @@ def whole_platform_links(experiment: Experiment) -> list[int]:
     platform_links = {link for link in LINK_MODULES if link >= FIRST_PLATFORM_LINK}
     added_links = platform_links - left_out - experiment.unmeasured_links
     return sorted(added_links.union(experiment.hypothesis_links))
-
-
-def is_command_of_fix(command: str) -> bool:
-    """Return whether a stored run's command tested a fix, and chose no hypothesis of its own.
-
-    A fix is tested with `--fix`, or as a variant of a sweep.
-
-    Raises:
-        ValueError: the command has an unclosed quotation.
-    """
-    words = [word for word in shlex.split(command) if word != "--set"]
-    if any(word.startswith("hypothesis_links=") for word in words):
-        return False
-    if "--fix" in words:
-        return True
-
-    # In the command of a sweep's variant, the expectation follows the last setting of the fix.
-    settings_of_fixes = {setting for fix in FIXES.values() for setting in fix.settings}
-    for index, word in enumerate(words):
-        is_setting_of_fix = word in settings_of_fixes or word.startswith("components=")
-        next_words = words[index + 1 : index + 3]
-        if is_setting_of_fix and next_words == _EXPECT_HELD:
-            return True
-    return False

@@ -151,9 +151,6 @@ class Limit(Strict):
     @field_validator("series")
     @classmethod
     def _check_series(cls, name: str) -> str:
-        # The statistics of one pod's backlog are also accepted under their former name.
-        name = name.replace("log_backlog_bytes_max_", "pod_log_backlog_bytes_")
-
         series, _ = split_statistic(name)
         if find_series(series).origin == "total" and name != series:
             raise ValueError(f"there is no {name}: {series} has one value per run")

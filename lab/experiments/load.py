@@ -39,8 +39,6 @@ SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"
 
 EXPERIMENTS = {path.stem: path for path in sorted((PACKAGE_FOLDER / "builtin").glob("*.yaml"))}
 """The files of the experiments that come with the lab, by name."""
-ALIASES = {"ordered-flood": "log-burst"}
-"""Former names of built-in experiments, which still work, and their current names."""
 
 FILE_EXTENSIONS = (".yaml", ".yml", ".json")
 """Error messages suggest files with these extensions. Any other file can be loaded too."""
@@ -177,8 +175,8 @@ def _leaf_locations(value: object, location: Location = ()) -> Iterator[Location
 
 
 def is_builtin(name: str) -> bool:
-    """Return whether an experiment with this name, or former name, comes with the lab."""
-    return ALIASES.get(name, name) in EXPERIMENTS
+    """Return whether an experiment with this name comes with the lab."""
+    return name in EXPERIMENTS
 
 
 def read_source(name_or_path: str) -> ExperimentSource:
@@ -188,7 +186,7 @@ def read_source(name_or_path: str) -> ExperimentSource:
         Refused: there is no such experiment, or it cannot be read.
     """
     if is_builtin(name_or_path):
-        return _read_builtin(name_or_path)
+        return ExperimentSource(name_or_path, EXPERIMENTS[name_or_path].read_text(encoding="utf-8"))
 
     if name_or_path == "-":
         content = sys.stdin.buffer.read(FILE_BYTES_MAX + 1)
@@ -199,16 +197,6 @@ def read_source(name_or_path: str) -> ExperimentSource:
         raise Refused("find the experiment", "its name is empty", "lab experiments list")
 
     return _read_file(name_or_path)
-
-
-def _read_builtin(name: str) -> ExperimentSource:
-    current_name = ALIASES.get(name, name)
-    text = EXPERIMENTS[current_name].read_text(encoding="utf-8")
-
-    # An experiment that is loaded by a former name keeps that name, so that its folders and its
-    # stored sweeps still match.
-    text = text.replace(f"\nname: {current_name}\n", f"\nname: {name}\n", 1)
-    return ExperimentSource(name, text)
 
 
 def _read_file(name: str) -> ExperimentSource:

@@ -11,8 +11,7 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, ValidationError
 
 from lab.core.errors import Refused
-from lab.experiments.experiment import Experiment
-from lab.experiments.fixes import is_command_of_fix, whole_platform_links
+from lab.history import older
 from lab.history.experiment import LenientModel, StoredExperiment
 
 FORMAT = 1
@@ -46,6 +45,7 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     Raises:
         Refused: the header is damaged, or from a newer lab. The message calls the history `name`.
     """
+    fields = older.upgrade_header(fields)
     header = _validate(fields, name)
 
     written = fields["experiment"]
@@ -54,11 +54,6 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     for section in _SECTIONS_KEPT_AS_WRITTEN:
         if section in written:
             experiment[section] = written[section]
-
-    # An older run of a fix has stored only the hypothesis of the experiment that it fixes.
-    links_of_fix = _hypothesis_links_of_fix(fields)
-    if links_of_fix is not None:
-        experiment["hypothesis_links"] = links_of_fix
 
     return {**fields, "experiment": experiment}
 
@@ -90,13 +85,3 @@ def _explain_first_problem(error: ValidationError, what: str) -> Refused:
         message = f"{problem['input']!r} is not a valid name of an experiment"
     cause = f"{field} in its opening event: {message}"
     return Refused(what, cause, "restore the file, or run the experiment again")
-
-
-def _hypothesis_links_of_fix(fields: Mapping[str, Any]) -> list[int] | None:
-    """Return the links that a fix must keep quiet, or None if the run tested no fix."""
-    try:
-        if not is_command_of_fix(str(fields.get("command"))):
-            return None
-        return whole_platform_links(Experiment.model_validate(fields["experiment"]))
-    except ValueError:  # The experiment may have a fault that this installation lacks.
-        return None

@@ -1,20 +1,87 @@
-"""Fills in two things that older and simulated histories do not record.
+"""Upgrades what older versions of the lab have stored, as it is read.
 
-These are what each fault hit, and which probes ran. Both are derived from the experiment, so that
-the checkers can treat all histories alike.
+So the checkers and reports can treat all histories alike. A simulated history also needs two of
+these steps, because it records neither what each fault hit nor which probes ran.
 """
 
+import shlex
 from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
+from lab.experiments.experiment import Experiment
+from lab.experiments.fixes import EXPECT_HELD, FIXES, whole_platform_links
 from lab.faults.fault import Action
 from lab.faults.table import ACTIONS
+from lab.history.events import Sample
 from lab.history.experiment import StoredExperiment
 
 _NODE_PROBES = ("nodes", "pods", "node_cpu", "cri")
 _LOG_PROBES = ("kafka", "tallies")
 _CONSUL_PROBES = ("gossip", "agent_read_ms", "consul_read_ms", "consul_write_ms")
 _SERVICE_PROBES = ("vault", "vault_login", "lb", "lb_answer_ms", "deploys")
+
+RENAMED_EXPERIMENTS = {"ordered-flood": "log-burst"}
+"""An older study may name its built-in experiment by one of these keys."""
+
+_PROGRESS_WINDOW_S = 60.0
+"""Unless its row says otherwise, a shipper is stuck if its backlog did not shrink in this time."""
+
+_LOGS_REMOVED = (
+    "The lab removes a deleted pod's log after 2 s, "
+    "while the kubelet can leave it for up to a minute."
+)
+_SCENARIO_FIELDS: Mapping[str, dict[str, Any]] = {
+    "short-lived-pods": {"worst_case": _LOGS_REMOVED, "needs_speed": True},
+    "deleted-pods": {"worst_case": _LOGS_REMOVED},
+    "backlog": {
+        "worst_case": (
+            "The lab rotates the log every 20 s. "
+            "At this rate, a file of the default 10 MiB would last about 100 s."
+        ),
+        "needs_speed": True,
+    },
+}
+"""These describe the scenarios as they were when a shipper test stored no steps."""
+
+
+def upgrade_header(fields: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a history's first event with today's hypothesis. What is damaged stays as it is."""
+    if not isinstance(fields.get("experiment"), dict):
+        return fields
+
+    experiment = dict(fields["experiment"])
+
+    # An older run of a fix has stored only the hypothesis of the experiment that it fixes.
+    with suppress(ValueError):  # The experiment may have a fault that this installation lacks.
+        if is_command_of_fix(str(fields.get("command"))):
+            links = whole_platform_links(Experiment.model_validate(experiment))
+            experiment["hypothesis_links"] = links
+    return {**fields, "experiment": experiment}
+
+
+def is_command_of_fix(command: str) -> bool:
+    """Return whether a stored run's command tested a fix, and chose no hypothesis of its own.
+
+    A fix is tested with `--fix`, or as a variant of a sweep.
+
+    Raises:
+        ValueError: the command has an unclosed quotation.
+    """
+    words = [word for word in shlex.split(command) if word != "--set"]
+    if any(word.startswith("hypothesis_links=") for word in words):
+        return False
+    if "--fix" in words:
+        return True
+
+    # In the command of a sweep's variant, the expectation follows the last setting of the fix.
+    settings_of_fixes = {setting for fix in FIXES.values() for setting in fix.settings}
+    for index, word in enumerate(words):
+        is_setting_of_fix = word in settings_of_fixes or word.startswith("components=")
+        next_words = words[index + 1 : index + 3]
+        if is_setting_of_fix and next_words == EXPECT_HELD:
+            return True
+    return False
 
 
 def fault_fields(
@@ -82,3 +149,54 @@ def assumed_probes(header: Mapping[str, Any], experiment: StoredExperiment) -> f
         if experiment.clusters.count == 1:
             probes.update(_SERVICE_PROBES)
     return frozenset(probes)
+
+
+def upgrade_shipper_row(
+    stored: Mapping[str, Any],
+    counted_at_s: float,
+    evicted_at_s: Mapping[str, float],
+    deleted_pods: Collection[str],
+    undelivered: Sequence[Sample],
+    end_s: float,
+) -> dict[str, Any]:
+    """Return one shipper's row of an `accounting` event, with all keys that it has today.
+
+    Args:
+        stored: the row, whose missing periods are in seconds before `counted_at_s`.
+        counted_at_s: the time of the event.
+        evicted_at_s: the time of each pod's eviction.
+        deleted_pods: the pods that no longer exist.
+        undelivered: the samples of the shipper's undelivered lines.
+        end_s: the end of the run.
+    """
+    row = {**stored, "filtered": filtered_lines(stored)}
+
+    if "unsent_at_pod_end" not in row:
+        # Such a row counted the lines of evicted pods as a backlog until the pods were deleted.
+        has_terminating_pods = bool(evicted_at_s.keys() - deleted_pods)
+        if row.get("stuck") and row["missing_periods"] and has_terminating_pods:
+            first_missing_s = round(counted_at_s - row["missing_periods"][0][0], 1)
+            if first_missing_s >= min(evicted_at_s.values()):
+                row["gone_with_pod"] += row["backlog"]
+                row["backlog"] = 0
+        row["unsent_at_pod_end"] = row["gone_with_pod"]
+
+    if "stuck" not in row:
+        recent = [one for one in undelivered if end_s - _PROGRESS_WINDOW_S <= one.at_s < end_s]
+        lines = [one.value for one in recent if one.value is not None]
+        row["stuck"] = not lines or lines[-1] >= max(lines)  # No sample shows any progress.
+    row["stuck"] = row["backlog"] != 0 and bool(row["stuck"])
+    return row
+
+
+def filtered_lines(counts: Mapping[str, Any]) -> int:
+    """Return the lines that a shipper left out on purpose, which older histories do not count."""
+    filtered = counts.get("filtered")
+    return filtered if isinstance(filtered, int) else 0
+
+
+def upgrade_scenario(fields: Any) -> Any:
+    """Return a scenario of a shipper test's plan, with the fields that follow from its steps."""
+    if isinstance(fields, dict) and "steps" not in fields:
+        return _SCENARIO_FIELDS.get(str(fields.get("name")), {}) | fields
+    return fields

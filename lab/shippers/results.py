@@ -28,6 +28,8 @@ from pydantic import (
     model_validator,
 )
 
+from lab.history.older import upgrade_scenario
+
 PLAN_EVENT = "shipper_test"
 LINES_EVENT = "lines"
 MARK_EVENT = "mark"
@@ -41,11 +43,6 @@ Status = Literal["running", "completed", "aborted", "interrupted"]
 Harm = Literal["", "blocked output", "endless duplicates"]
 """Harm is what a shipper does wrong apart from losing lines. The empty text means none."""
 
-LOGS_REMOVED = (
-    "The lab removes a deleted pod's log after 2 s, "
-    "while the kubelet can leave it for up to a minute."
-)
-"""This is the `PlannedScenario.worst_case` of the scenarios that delete pods."""
 NOT_RUN_ROUND = 0
 
 
@@ -118,20 +115,6 @@ class PlannedShipper(_Stored):
     applied_fixes: tuple[str, ...] = ()
 
 
-_LEGACY_SCENARIO_FIELDS: Mapping[str, dict[str, Any]] = {
-    "short-lived-pods": {"worst_case": LOGS_REMOVED, "needs_speed": True},
-    "deleted-pods": {"worst_case": LOGS_REMOVED},
-    "backlog": {
-        "worst_case": (
-            "The lab rotates the log every 20 s. "
-            "At this rate, a file of the default 10 MiB would last about 100 s."
-        ),
-        "needs_speed": True,
-    },
-}
-"""Older histories store no steps, so their scenarios get these fields by name."""
-
-
 class PlannedScenario(_Stored):
     """Describes a scenario of the plan.
 
@@ -153,10 +136,8 @@ class PlannedScenario(_Stored):
 
     @model_validator(mode="before")
     @classmethod
-    def _add_legacy_fields(cls, fields: Any) -> Any:
-        if isinstance(fields, dict) and "steps" not in fields:
-            return _LEGACY_SCENARIO_FIELDS.get(str(fields.get("name")), {}) | fields
-        return fields
+    def _upgrade(cls, fields: Any) -> Any:
+        return upgrade_scenario(fields)
 
     @property
     def base_name(self) -> str:

@@ -13,8 +13,9 @@ from typing import Any, Self
 
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import ALIASES, ExperimentSource, is_builtin, load_experiment
+from lab.experiments.load import ExperimentSource, is_builtin, load_experiment
 from lab.experiments.traits import iter_settings
+from lab.history.older import RENAMED_EXPERIMENTS
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, has_finished_run
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, field_of
@@ -115,9 +116,8 @@ def _read_stored_experiments(
 
 
 def _is_same_study(record: Mapping[str, Any], plan: StudyPlan) -> bool:
-    stored_name = ALIASES.get(record["experiment"], record["experiment"])
-    current_name = ALIASES.get(plan.experiment, plan.experiment)
-    return stored_name == current_name and tuple(record["changes"]) == plan.changes
+    stored_name = RENAMED_EXPERIMENTS.get(record["experiment"], record["experiment"])
+    return stored_name == plan.experiment and tuple(record["changes"]) == plan.changes
 
 
 def _texts_from_record(

@@ -114,7 +114,8 @@ def test_no_series_hides_a_statistic_of_another():
     [
         ("log_backlog_bytes_max", "log_backlog_bytes_max", 1_200_000),
         ("pod_log_backlog_bytes", "pod_log_backlog_bytes", 120_000),
-        ("log_backlog_bytes_max_p90", "pod_log_backlog_bytes_p90", 120_000),
+        ("pod_log_backlog_bytes_p90", "pod_log_backlog_bytes_p90", 120_000),
+        ("log_backlog_bytes_max_p90", "log_backlog_bytes_max_p90", 120_000),
     ],
 )
 def test_a_limit_on_the_backlog_is_of_all_pods_unless_its_name_says_pod(written, shown, value):

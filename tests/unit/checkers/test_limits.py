@@ -194,7 +194,7 @@ def test_a_limit_on_the_logs_of_an_experiment_without_kafka_is_refused() -> None
         ("consul_read_ms_max", "2 s", 2000),
         ("lease_gap_s", "500 ms", 0.5),
         ("requests_failed_ratio", "7 %", 0.07),
-        ("log_backlog_bytes_max_p90", "5 MB", 5e6),
+        ("pod_log_backlog_bytes_p90", "5 MB", 5e6),
         ("lease_gap_s", "3", 3),
     ],
 )

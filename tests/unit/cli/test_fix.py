@@ -16,9 +16,10 @@ from lab.backends.judging import JudgedRun
 from lab.core.errors import Refused
 from lab.core.nodes import KUBELET, PODS_SLICE, RUNTIME
 from lab.core.paths import project
-from lab.experiments.fixes import FIXES, is_command_of_fix
+from lab.experiments.fixes import FIXES
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
+from lab.history.older import is_command_of_fix
 from lab.platform.weights import cpu_weights
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment

@@ -13,6 +13,7 @@ from lab.core.paths import project
 from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
+from lab.studies.study import PLAN_FILE
 from tests.support.command_line import Lab
 from tests.support.histories import with_link
 from tests.support.pools import pool
@@ -323,7 +324,9 @@ def test_an_edited_experiment_is_refused_until_the_edit_is_undone(
 def test_a_sweep_continues_under_the_new_name_of_its_experiment(
     backends: FakeBackends, lab: Lab
 ) -> None:
-    assert lab("sweep", "ordered-flood", *CASCADE[2:]).code == 0
+    assert lab("sweep", "log-burst", *CASCADE[2:]).code == 0
+    [plan] = Path().glob(f"*/{PLAN_FILE}")
+    plan.write_text(plan.read_text().replace('"log-burst"', '"ordered-flood"'))
     assert (lab("sweep", "log-burst", *CASCADE[2:], "--repeat", "2").code, folders(backends)) == (
         0,
         ["01", "02"],

@@ -70,11 +70,7 @@ def test_a_new_file_has_the_moved_values_and_only_overrides_count_as_set(tmp_pat
 
 
 def test_only_overrides_of_a_builtin_count_as_set() -> None:
-    assert (
-        load_experiment("gossip-cure").user_set
-        == load_experiment("ordered-flood").user_set
-        == set()
-    )
+    assert load_experiment("gossip-cure").user_set == load_experiment("log-burst").user_set == set()
     assert load_experiment("cascade", ["shape.cap_multiple=1.25"]).user_set == {
         "shape.cap_multiple"
     }
@@ -89,10 +85,3 @@ def test_the_set_paths_survive_a_copy_but_are_not_stored() -> None:
     assert experiment.model_copy(update={"seed": 1}).user_set == {"workload.pods"}
     assert stored.user_set == set()
     assert stored == experiment
-
-
-def test_ordered_flood_is_log_burst_under_its_former_name(tmp_path: Path) -> None:
-    assert load_experiment("ordered-flood") == load_experiment("log-burst", ["name=ordered-flood"])
-    assert copy_with_overrides(tmp_path / "mine.yaml", "ordered-flood", []) == copy_with_overrides(
-        tmp_path / "mine.yaml", "log-burst", []
-    )

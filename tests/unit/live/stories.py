@@ -6,9 +6,9 @@ from lab.experiments.load import load_experiment
 from lab.history.history import Event
 from lab.report.run.state import LinkStatus, RunState, RunTracker
 
-CASCADE = load_experiment(
-    "ordered-flood", ["name=cascade", "flood_s=45", "recovery_s=90"]
-).model_dump(mode="json")
+CASCADE = load_experiment("log-burst", ["name=cascade", "flood_s=45", "recovery_s=90"]).model_dump(
+    mode="json"
+)
 
 
 def event(at_s: float, kind: str, **fields: Any) -> Event:

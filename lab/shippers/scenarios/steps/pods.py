@@ -7,10 +7,16 @@ while it waits, and returns a `Proof`, which says whether it has really happened
 
 from collections.abc import Generator, Sequence
 
-from lab.shippers.results import LOGS_REMOVED, Proof
+from lab.shippers.results import Proof
 from lab.shippers.scenarios.context import LINES_PER_S, ScenarioContext, Waiting
 from lab.shippers.scenarios.steps.step import Running, Seconds, Step
 from lab.shippers.testbed import Order
+
+_LOGS_REMOVED = (
+    "The lab removes a deleted pod's log after 2 s, "
+    "while the kubelet can leave it for up to a minute."
+)
+"""This is the `PlannedScenario.worst_case` of the scenarios that delete pods."""
 
 # Together, the deleted pods write more lines than Filebeat's queue holds.
 DELETED_PODS = 2
@@ -35,7 +41,7 @@ class DeletePods(Step):
     name = "delete-pods"
     action_s = DELETED_POD_WRITING_S + 5
     extra_pods = DELETED_PODS
-    worst_case = LOGS_REMOVED
+    worst_case = _LOGS_REMOVED
     seconds: Seconds = 10.0
     """Shippers keep a deleted file open for about 5 s."""
 
@@ -71,7 +77,7 @@ class RunShortLivedPods(Step):
     name = "run-short-lived-pods"
     action_s = 25.0
     needs_speed = True
-    worst_case = LOGS_REMOVED
+    worst_case = _LOGS_REMOVED
     seconds: Seconds = 0.0
 
     def run(self, context: ScenarioContext) -> Running:
