@@ -7,12 +7,13 @@ ended (docs/developing/sizing.md).
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
 from pathlib import Path
 from typing import Any, Self
 
 from pydantic import BaseModel, ValidationError
 
+from lab.core.formatting import number
 from lab.core.stored import open_stored
 
 
@@ -23,6 +24,13 @@ class CpuCaps:
     app_cap_cores: float
     core_cap_cores: float = 0.0
     consul_cap_cores: float = 0.0
+
+
+def format_caps(caps: CpuCaps | None) -> str:
+    """Return the caps in the order of their fields, such as "0.22, 0.4, none"."""
+    if caps is None:
+        return "none"
+    return ", ".join(number(cores) if cores else "none" for cores in astuple(caps))
 
 
 class SizingFigures(BaseModel, frozen=True):

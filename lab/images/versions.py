@@ -21,7 +21,6 @@ KIND_BUILD = "ha770c72_0"
 NODE_DIGEST = "sha256:08497ee19eace7b4b5348db5c6a1591d7752b164530a36f855cb0f2bdcbadd48"
 """kind's release notes give this digest for the node image. kind reuses the tag for others."""
 
-
 COREDNS_PREBUILT = "1.8.4"
 """This is the only version in conda-forge. It rejects kubeadm's Corefile, so
 manifests/coredns-patch.yaml provides another."""

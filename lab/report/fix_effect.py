@@ -8,7 +8,6 @@ runs were repeated, and `unfixed` may be empty.
 import os
 import shlex
 from collections.abc import Iterator, Sequence
-from dataclasses import astuple
 from pathlib import Path
 
 from lab.checkers.expectation import GROWING_BACKLOG
@@ -18,7 +17,7 @@ from lab.checkers.result import LinkResult, Status, VerdictPart
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import format_links, join_with_and, long_duration, number
 from lab.experiments.fixes import BEST_FIXES, BEST_SIMULATED_FIXES, FIXES
-from lab.history.sizing import CpuCaps
+from lab.history.sizing import CpuCaps, format_caps
 from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES, has_growing_backlog
 from lab.report.common_time import CommonTime
 from lab.report.key_figures import KeyFigures
@@ -295,7 +294,7 @@ def cost_rows(
     if effect.caps and verbose:
         backlogs = [_format_backlog(run) for run in (*fixed, *effect.unfixed)]
         rows.append(["largest backlog of logs", *backlogs])
-        rows.append(["caps in cores: app node, core node, Consul", *map(_format_caps, effect.caps)])
+        rows.append(["caps in cores: app node, core node, Consul", *map(format_caps, effect.caps)])
 
     if not rows:
         return []
@@ -305,12 +304,6 @@ def cost_rows(
 def _format_backlog(run: Verdict) -> str:
     size = number(KeyFigures.from_verdict(run).backlog_bytes_max, "B")
     return f"{size} ({long_duration(run.backlog.written_s)})" if run.backlog else size
-
-
-def _format_caps(caps: CpuCaps | None) -> str:
-    if not caps:
-        return "none"
-    return ", ".join(number(cores or None) for cores in astuple(caps))
 
 
 def cost_notes(

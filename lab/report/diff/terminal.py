@@ -5,10 +5,11 @@ first to be left out.
 """
 
 from collections.abc import Mapping, Sequence
-from dataclasses import astuple, replace
+from dataclasses import replace
 
 from lab.checkers.requests import PHASES
 from lab.core import screen
+from lab.history.sizing import format_caps
 from lab.report.diff.failovers import FAILOVERS_TITLE
 from lab.report.diff.machines import MACHINES_TITLE
 from lab.report.diff.page import SINGLE_RUN_CAVEAT
@@ -68,7 +69,8 @@ def _main_tables(
         return [row for row in rows if row.differs]
 
     settings = _main_settings(differing_rows(SETTINGS_TITLE))
-    caps = DiffRow("CPU caps: app, core, Consul", _format_caps(first), _format_caps(second))
+    first_caps, second_caps = (format_caps(run.history.sizing.caps) for run in (first, second))
+    caps = DiffRow("CPU caps: app, core, Consul", first_caps, second_caps)
     if caps.differs:
         settings.append(caps)
     requests = _main_request_rows(differing_rows(REQUESTS_TITLE), first, second)
@@ -99,13 +101,6 @@ def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
     if hidden_count > 0:
         return [*rows[:SETTINGS_SHOWN_MAX], DiffRow(f"and {hidden_count} more", "", "")]
     return rows
-
-
-def _format_caps(run: AlignedRun) -> str:
-    caps = run.history.sizing.caps
-    if caps is None:
-        return "none"
-    return ", ".join(f"{cores:.2g}" if cores else "none" for cores in astuple(caps))
 
 
 def _main_request_rows(
