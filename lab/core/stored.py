@@ -5,12 +5,13 @@ file is read instead. A file that an editor saved as UTF-16, or with a byte orde
 the original.
 """
 
-import codecs
 import gzip
 import os
 from collections.abc import Iterator
 from io import BufferedReader, BytesIO
 from pathlib import Path
+
+from lab.core.text import decode
 
 GZIP_SUFFIX = ".gz"
 
@@ -29,20 +30,16 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
 
     Raises:
         OSError: neither the file nor its compressed form exists, or it cannot be read.
-        ValueError: the file has a UTF-16 byte order mark, but is not UTF-16.
     """
     stored = find_stored(path) or path
     file = gzip.open(stored) if stored.suffix == GZIP_SUFFIX else stored.open("rb")  # noqa: SIM115  # The caller closes it.
-    first_bytes = file.peek(4)
+    if not decode(file.peek(4)[:4], errors="replace").mark:
+        return file
 
-    if first_bytes.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        with file:
-            text = file.read().decode("utf-16")
-        return BufferedReader(BytesIO(text.encode()))
-
-    if first_bytes.startswith(codecs.BOM_UTF8):
-        file.read(len(codecs.BOM_UTF8))
-    return file
+    # A damaged character must not hide the rest of a history.
+    with file:
+        text = decode(file.read(), errors="replace").text
+    return BufferedReader(BytesIO(text.encode()))
 
 
 def uncompressed_bytes(path: Path) -> int:

@@ -74,7 +74,7 @@ def scalars_as_text_parser() -> YAML:
 
 
 def decode_text(raw: bytes, what: str) -> str:
-    """Decode a file in any Unicode encoding, and normalize its line ends and spaces.
+    """Decode a file, and normalize its line ends and spaces.
 
     Raises:
         Refused: the file is too large, or is not Unicode text.

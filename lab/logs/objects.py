@@ -12,6 +12,7 @@ from typing import Any
 
 from lab.core import paths
 from lab.core.errors import Refused
+from lab.core.text import decode_unicode
 from lab.logs.pod_specs import DAEMON_SET_RESOURCES, Object, container_env, daemon_set_spec
 from lab.logs.table import TOPIC, Shipper
 
@@ -56,7 +57,7 @@ def read_shipper_config(path: str) -> str:
     """Return the text of a shipper's config file.
 
     Raises:
-        Refused: the file cannot be read, is not UTF-8, or is too large.
+        Refused: the file cannot be read, is not text, or is too large.
     """
     file = paths.expand_user(path) if path.startswith(("/", "~")) else paths.project() / path
     tried = f"read the shipper's config {path}"
@@ -67,12 +68,10 @@ def read_shipper_config(path: str) -> str:
         if len(raw) > CONFIG_BYTES_MAX:
             cause = f"it has more than {CONFIG_BYTES_MAX:,} bytes"
             raise Refused(tried, cause, "give the config file itself")
-        return raw.decode("utf-8-sig")
+        return decode_unicode(raw, tried, "save it as UTF-8")
     except OSError as error:
         cause = error.strerror or str(error)
         raise Refused(tried, cause, "correct workload.shipper_config") from error
-    except UnicodeDecodeError as error:
-        raise Refused(tried, "it is not UTF-8 text", "save it as UTF-8") from error
 
 
 def component_files(shippers: Sequence[Shipper]) -> dict[str, Any]:

@@ -82,12 +82,9 @@ def mistake(place: object, cause: str, advice: str) -> Refused:
 
 
 def decode(raw: bytes, label: str) -> str:
-    """Decode a file in any Unicode encoding, without a byte order mark and with Unix line ends."""
-    failure = f"read {label}"
-    text = decode_unicode(raw, failure, "give a text file that is saved as UTF-8")
-    if "\0" in text:
-        raise Refused(failure, "it is not a text file", "give a chart, manifests or a config file")
-    return text
+    """Decode a file, without a byte order mark and with Unix line ends."""
+    advice = "give a chart, manifests or a config file that is saved as UTF-8"
+    return decode_unicode(raw, f"read {label}", advice)
 
 
 def split_first_word(line: str) -> tuple[str, str]:

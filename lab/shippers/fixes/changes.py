@@ -5,13 +5,12 @@ order mark and line ends. To check a patch, the input is rendered as if it had b
 change of the files passes that check, the caller raises `NotExpressible`.
 """
 
-import codecs
-import json
 import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Self
 
+from lab.core.text import decode
 from lab.deployments.inputs.objects.draft import Draft
 from lab.deployments.inputs.sources.detect import is_plain_chart, read_input
 from lab.deployments.inputs.sources.overlay import overlaid
@@ -23,14 +22,6 @@ Changes = dict[Path, str]
 
 FindDifferences = Callable[[Changes], list[str]]
 """This renders the input with changes, and describes each difference from the intended result."""
-
-_ENCODING_BY_MARK = {
-    codecs.BOM_UTF32_LE: "utf-32-le",  # It starts like the mark of UTF-16, so it comes first.
-    codecs.BOM_UTF32_BE: "utf-32-be",
-    codecs.BOM_UTF16_LE: "utf-16-le",
-    codecs.BOM_UTF16_BE: "utf-16-be",
-    codecs.BOM_UTF8: "utf-8",
-}
 
 
 class NotExpressible(Exception):
@@ -58,24 +49,16 @@ def read_exact(path: Path) -> str:
     if not path.is_file():
         raise NotExpressible(f"{path} is not a regular file")
     try:
-        content = path.read_bytes()
-        return content.decode(_encoding_of(content))
+        content = decode(path.read_bytes())
     except (OSError, UnicodeDecodeError):
         raise NotExpressible(f"{path} cannot be read as text") from None
+    return content.mark + content.text
 
 
 def encode_for(path: Path, text: str) -> bytes:
     """Return a file's new text in the encoding that the file has, or in UTF-8 for a new file."""
-    encoding = _encoding_of(path.read_bytes()) if path.is_file() else "utf-8"
+    encoding = decode(path.read_bytes()).encoding if path.is_file() else "utf-8"
     return text.encode(encoding)
-
-
-def _encoding_of(content: bytes) -> str:
-    """Return the encoding that keeps a file's byte order mark as a part of its text."""
-    for mark, encoding in _ENCODING_BY_MARK.items():
-        if content.startswith(mark):
-            return encoding
-    return json.detect_encoding(content)  # It recognizes UTF-16 and UTF-32 by their zero bytes.
 
 
 def unused_path(stem: str, suffix: str = "") -> Path:

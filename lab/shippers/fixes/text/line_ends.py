@@ -5,9 +5,8 @@ An editor converts its input with `to_unix`, and its result back with `restore_l
 
 import re
 
+from lab.core.text import BYTE_ORDER_MARK
 from lab.shippers.fixes.text.tree_diff import changed_ranges
-
-BYTE_ORDER_MARK = "\ufeff"
 
 
 def to_unix(text: str) -> str:
