@@ -20,7 +20,6 @@ from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.studies.attempts import completed_verdict
-from lab.studies.input_changes import changed_inputs
 from lab.studies.inputs import deployment_digests, input_digests
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant
 
@@ -172,8 +171,11 @@ class Study:
             )
             raise self._cannot_continue(cause, advice)
 
-        if changes := changed_inputs(stored.inputs or {}, inputs, self.experiments.values()):
-            cause = f"changed since the {self.kind} started: {_abbreviate(changes)}"
+        if changes := _changed_inputs(stored.inputs or {}, inputs):
+            cause = (
+                f"changed since the {self.kind} started: {_abbreviate(changes)}; "
+                "an edit or an update of the lab makes new runs incomparable with the stored ones"
+            )
             raise self._cannot_continue(cause, advice)
 
     def _dump_arguments(self) -> dict[str, Any]:
@@ -201,6 +203,11 @@ def has_finished_run(folder: Path) -> bool:
         if is_simulated_run or completed_verdict(path):
             return True
     return False
+
+
+def _changed_inputs(stored: Mapping[str, str], current: Mapping[str, str]) -> list[str]:
+    # An input that `current` lacks is unknown, such as an image while Docker is not running.
+    return [name for name, digest in stored.items() if current.get(name, digest) != digest]
 
 
 def _changed_arguments(stored: PlanRecord, arguments: Mapping[str, Any]) -> list[str]:

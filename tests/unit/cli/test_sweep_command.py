@@ -10,7 +10,6 @@ import pytest
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, NotHealed
 from lab.core.paths import project
-from lab.experiments.inputs import user_file_digests
 from lab.experiments.load import EXPERIMENTS
 from lab.runner.interrupts import Interrupted
 from lab.studies.study import PLAN_FILE
@@ -461,22 +460,15 @@ def test_only_an_edit_of_the_stock_shipper_in_use_stops_a_sweep(
         assert lab(*command).code == code
 
 
-@pytest.mark.slow
-def test_a_sweep_with_digests_of_whole_files_continues_until_their_content_changes(
-    backends, lab, component
-):
-    command, plan = (*CASCADE, "--arm", f"limit: components=[{component}]"), Path("here/sweep.json")
-    assert lab(*command).code == 0
-    stored = json.loads(plan.read_text())
-    stored["inputs"] |= user_file_digests([backends.runs[0].experiment]) | {
-        "manifests/core/namespace.yaml": "5197058037b77b72"
-    }
-    plan.write_text(json.dumps(stored))
-    assert lab(*command, "--dry-run").code == 0
-    Path("shared/patch.yaml").write_text(
-        Path("shared/patch.yaml").read_text().replace("10m", "900m")
-    )
-    assert "changed since the sweep started: the component" in lab(*command).text
+def test_a_sweep_with_older_digests_opens_and_says_why_it_cannot_continue(backends, lab):
+    assert lab(*CASCADE).code == 0
+    stored = json.loads(Path("here/sweep.json").read_text())
+    stored["inputs"]["manifests/core/namespace.yaml"] = "5197058037b77b72"
+    Path("here/sweep.json").write_text(json.dumps(stored))
+
+    refusal = " ".join(lab(*CASCADE).text.split())
+    assert "manifests/core/namespace.yaml; an edit or an update of the lab" in refusal
+    assert lab("report", "here").code == 0
 
 
 def test_a_sweep_without_a_finished_run_may_be_corrected(backends: FakeBackends, lab: Lab) -> None:
