@@ -32,6 +32,7 @@ def describe_survey(survey: Survey) -> Iterator[str]:
 
     yield ""
     yield _conclude(survey)
+    yield "docs/cascade/your-platform.md explains the margin and the steps."
 
 
 def _describe_group(group: NodeGroup) -> Iterator[str]:
@@ -101,6 +102,5 @@ def _conclude(survey: Survey) -> str:
     ok = survey.count("ok")
     return (
         f"Of {pluralize(low + unknown + ok, 'node')}, the margin is below {LOW_MARGIN:g} on "
-        f"{low:,}, unknown on {unknown:,}, and high enough on {ok:,}. "
-        "docs/cascade/your-platform.md explains the margin and the steps."
+        f"{low:,}, unknown on {unknown:,}, and high enough on {ok:,}."
     )
