@@ -1,16 +1,20 @@
 """Tests actions, triggers and the end of a run on a fake platform."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from lab.checkers.actions import action_results, inconclusive_reasons
 from lab.core.errors import Aborted, Refused
 from lab.experiments.load import load_experiment
+from lab.experiments.runbook_files import load_runbook
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.runner.heal import heal_open_faults
 from tests.support.acting import QUERIES, ActingRun
 from tests.support.fakes import silent
 
-ON_THE_CLUSTER = sorted(OPERATOR_ACTIONS.keys() - {"do-nothing", "shed-queries"})
+ON_THE_CLUSTER = sorted(OPERATOR_ACTIONS.keys() - {"do-nothing", "shed-queries", "new-gossip-key"})
+"""These actions change the nodes. The others have their own tests."""
 
 
 def started(tmp_path, *steps, settings=()):
@@ -210,3 +214,23 @@ def test_a_run_whose_links_have_all_fired_goes_on_without_stop_early(tmp_path):
 def test_stop_early_is_refused_where_the_result_needs_the_recovery_phase(name, setting):
     with pytest.raises(Refused, match=r"stop_early (needs|cannot)"):
         load_experiment(name, ["stop_early=true", setting])
+
+
+@pytest.mark.parametrize("key", ["new", "unchanged"])
+def test_the_redeployment_waits_for_link_10_and_replaces_all_pods_at_once(tmp_path, key):
+    (step,) = load_runbook("new-gossip-key")
+    run, _ = started(tmp_path, f"{step.action}, after_link: {step.after_link}, key: {key}")
+    begun = []
+    run.cluster.redeployment = lambda: SimpleNamespace(
+        begin=lambda _mark, *settings, verify: begun.append((*settings, verify)),
+        count_replaced_pods=lambda: len(begun),
+    )
+    run.judge.fired = {5: 1.0}
+    run.run_until(10)
+    assert begun == []
+
+    run.judge.fired[10] = 10.0
+    run.run_until(12)
+    assert begun == [(key, 1.0, True)]
+    assert [result.status for result in action_results(run.history)] == ["effective"]
+    assert (run.response.finish(), run.ledger.open_entries()) == ([], [])
