@@ -202,7 +202,7 @@ def test_the_cluster_of_another_run_is_left_alone():
 def test_lab_heal_releases_the_cluster_of_a_killed_run(monkeypatch):
     cluster = Collapsed()
     monkeypatch.setattr(cluster_commands, "open_clusters", lambda: [cluster])
-    for name in ("deployments", "prepare"):
+    for name in ("removal", "prepare"):
         monkeypatch.setattr(cluster_commands, name, MagicMock())
     cluster_commands.heal()
     assert cluster.free_s == 30

@@ -23,6 +23,8 @@ docker.io/library/consul:1.2.2            manifest  sha256:ccc  99 MiB  linux/am
 def test_every_image_that_kind_config_and_the_manifests_name_is_in_the_table():
     tags = {image.tag for image in (*IMAGES, *ON_REQUEST_IMAGES)}
     files = [*project().glob("kind-*.yaml"), *(project() / "manifests").rglob("*.yaml")]
+    # Users apply this one to their own clusters, so the lab never loads its image.
+    files.remove(project() / "manifests" / "margin" / "kubelet-weight.yaml")
     named = {
         name
         for file in files

@@ -87,9 +87,9 @@ def test_more_variants_need_more_runs_and_two_good_ones_have_no_winner():
     assert not conclusion(plain=[LOST] * 4, a=[HELD] * 4, b=[HELD] * 4).is_decided
     both = conclusion(plain=[LOST] * 5, a=[HELD] * 5, b=[HELD] * 5)
     assert both.is_decided
-    assert (
-        both.describe()
-        == 'There is no winner. The hypothesis held more often with "a" and "b" than with "plain".'
+    assert both.describe().replace("\xa0", " ") == (
+        'There is no winner. The hypothesis held more often with "a" and "b" than with "plain". '
+        '"plain" lost up to 8 % of the log lines, against 0 % with "a".'
     )
 
 

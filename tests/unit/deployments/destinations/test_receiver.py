@@ -25,7 +25,7 @@ from tests.support import loki_pushes
 from tests.support.loki_pushes import field
 
 NOW_S = 1_800_000_000
-RECORDED = sorted((Path(__file__).parents[2] / "data" / "recorded" / "requests").glob("*.json"))
+RECORDED = sorted((Path(__file__).parents[3] / "data" / "recorded" / "requests").glob("*.json"))
 PATHS = {"loki": "/loki/api/v1/push", "splunk": "/services/collector/event", "opensearch": "/_bulk"}
 
 
