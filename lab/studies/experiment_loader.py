@@ -16,9 +16,8 @@ from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, is_builtin, load_experiment
 from lab.experiments.traits import iter_settings
 from lab.history.older import RENAMED_EXPERIMENTS
-from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, has_finished_run
-from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant, field_of
+from lab.studies.sweep.plan import StudyPlan, Variant, field_of
 
 Settings = tuple[str, ...]
 """The `FIELD=VALUE` settings of a *variant*, one of the configurations that a study compares."""
@@ -108,32 +107,15 @@ def _read_stored_experiments(
         record = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
         if not _is_same_study(record, plan):
             return {}
-        if "experiments" in record:
-            return _texts_from_record(record["experiments"], variants)
-        return _texts_from_first_runs(folder, variants)
+        by_title = record["experiments"]
+        return {
+            variant.settings: json.dumps(by_title[variant.title], indent=1, ensure_ascii=False)
+            for variant in variants
+        }
     except (OSError, *DAMAGED_RECORD_ERRORS):
-        return {}  # `Study` reports the damage, or that the folder has other variants.
+        return {}  # `Study` reports the damage, the old format, or the other variants.
 
 
 def _is_same_study(record: Mapping[str, Any], plan: StudyPlan) -> bool:
     stored_name = RENAMED_EXPERIMENTS.get(record["experiment"], record["experiment"])
     return stored_name == plan.experiment and tuple(record["changes"]) == plan.changes
-
-
-def _texts_from_record(
-    by_title: Mapping[str, Any], variants: Sequence[Variant]
-) -> dict[Settings, str]:
-    return {
-        variant.settings: json.dumps(by_title[variant.title], indent=1, ensure_ascii=False)
-        for variant in variants
-    }
-
-
-def _texts_from_first_runs(folder: Path, variants: Sequence[Variant]) -> dict[Settings, str]:
-    """Read the experiments of an old study, which only the folders of its runs have."""
-    texts = {}
-    for variant in variants:
-        file = folder / PlannedRun(1, variant).folder_name / EXPERIMENT_FILE
-        if file.is_file():
-            texts[variant.settings] = file.read_text(encoding="utf-8")
-    return texts

@@ -114,20 +114,15 @@ class Study:
     def claim_folder(self, console: LabConsole, *, dry_run: bool = False) -> None:
         """Check that the folder is empty or has this study, and record the study there."""
         deployments = deployment_digests(self.experiments.values(), console)
-        earlier = self.verify_and_record_inputs(deployments, dry_run=dry_run)
-        if earlier and earlier.inputs is None:
-            console.text(
-                f"warning: {self.folder} does not record its components, manifests and images; "
-                "they are assumed to be unchanged"
-            )
+        self.verify_and_record_inputs(deployments, dry_run=dry_run)
 
     def verify_and_record_inputs(
         self, more_inputs: Mapping[str, str] | None = None, *, dry_run: bool = False
-    ) -> PlanRecord | None:
+    ) -> None:
         """Check that nothing has changed since the finished runs, and update `sweep.json`.
 
         `more_inputs` has further digests by name, such as those of images. A `dry_run` writes
-        nothing. The result is the earlier record, or None if no run is finished.
+        nothing.
 
         Raises:
             Refused: the folder has another study, an input has changed, or the folder is unusable.
@@ -139,8 +134,8 @@ class Study:
             self._refuse_foreign_folder()
 
             # A study without a finished run may still be changed.
-            earlier = PlanRecord.read(file) if self.has_finished_runs() else None
-            if earlier:
+            if self.has_finished_runs():
+                earlier = PlanRecord.read(file)
                 self._refuse_changes(earlier, inputs)
                 inputs = {**(earlier.inputs or {}), **inputs}
             if not dry_run:
@@ -151,7 +146,6 @@ class Study:
             raise self._cannot_store(str(error), advice) from error
         except DAMAGED_RECORD_ERRORS as error:
             raise self._cannot_continue(f"{file} cannot be read: {error}") from error
-        return earlier
 
     def _refuse_foreign_folder(self) -> None:
         has_plan = (self.folder / PLAN_FILE).is_file()
@@ -160,18 +154,24 @@ class Study:
             raise self._cannot_store(cause, ANOTHER_FOLDER_HINT)
 
     def _refuse_changes(self, stored: PlanRecord, inputs: Mapping[str, str]) -> None:
+        if stored.experiments is None or stored.inputs is None:
+            raise self._cannot_continue(
+                "an older version of the lab has started it, and has not recorded its inputs, "
+                "so new runs may be incomparable with the stored ones"
+            )
+
         if changes := _changed_arguments(stored, self._dump_arguments()):
             cause = f"the folder has a different {self.kind}: {_abbreviate(changes)}"
             raise self._cannot_continue(cause)
 
         advice = f"undo the change, or {ANOTHER_FOLDER_HINT}"
-        if changes := _changed_experiment_fields(stored, self._dump_experiments()):
+        if changes := _changed_experiment_fields(stored.experiments, self._dump_experiments()):
             cause = (
                 f"the experiment has changed since the {self.kind} started: {_abbreviate(changes)}"
             )
             raise self._cannot_continue(cause, advice)
 
-        if changes := _changed_inputs(stored.inputs or {}, inputs):
+        if changes := _changed_inputs(stored.inputs, inputs):
             cause = (
                 f"changed since the {self.kind} started: {_abbreviate(changes)}; "
                 "an edit or an update of the lab makes new runs incomparable with the stored ones"
@@ -211,24 +211,19 @@ def _changed_inputs(stored: Mapping[str, str], current: Mapping[str, str]) -> li
 
 
 def _changed_arguments(stored: PlanRecord, arguments: Mapping[str, Any]) -> list[str]:
-    keys = ["varied", "seed", "world", "arms"]
-    if stored.experiments is None:  # Then the arguments that define the experiments must be equal.
-        keys += ["experiment", "changes"]
-
     changes: list[str] = []
-    for key in keys:
+    for key in ("varied", "seed", "world", "arms"):
         changes += _describe_differences(stored.arguments.get(key), arguments[key], key)
     return changes
 
 
-def _changed_experiment_fields(stored: PlanRecord, experiments: Mapping[str, Any]) -> list[str]:
+def _changed_experiment_fields(
+    stored: Mapping[str, Any], experiments: Mapping[str, Any]
+) -> list[str]:
     """Describe each changed field once, even if it has changed in several variants."""
-    if stored.experiments is None:
-        return []
-
     changes: list[str] = []
     for title, experiment in experiments.items():
-        before = _with_field_defaults(stored.experiments[title])
+        before = _with_field_defaults(stored[title])
         changes += _describe_differences(before, experiment)
     return list(dict.fromkeys(changes))
 

@@ -82,21 +82,6 @@ def test_a_study_without_a_finished_run_gets_todays_experiment(
     ) == (0, [35, 10])
 
 
-def test_a_sweep_of_format_1_takes_the_experiment_of_its_first_round(
-    backends: FakeBackends, former: Path, lab: Lab
-) -> None:
-    assert lab(*SWEEP, "--repeat", "1").code == 0
-    stored = json.loads((file := Path("here/sweep.json")).read_text())
-    file.write_text(
-        json.dumps({name: stored[name] for name in ("experiment", "changes", "varied", "seed")})
-    )
-    upgrade(former)
-    assert (
-        lab(*SWEEP, "--repeat", "2").code,
-        [run.experiment.workload.pods for run in backends.runs],
-    ) == (0, [35, 35])
-
-
 @pytest.mark.slow
 def test_an_edge_search_varies_the_stored_experiment_in_its_default_folder(
     backends: FakeBackends, former: Path, lab: Lab

@@ -215,7 +215,7 @@ def test_an_edited_component_is_refused_in_the_default_folder(
     )
 
 
-def test_a_search_of_format_2_continues_with_its_runs(backends: FakeBackends, lab: Lab) -> None:
+def test_a_search_of_format_2_says_why_it_cannot_continue(backends: FakeBackends, lab: Lab) -> None:
     Path("here").mkdir()
     shutil.copy(project() / "tests/data/golden/edge-plan-format-2.json", "here/sweep.json")
     stored = SimulatedRun(
@@ -226,10 +226,7 @@ def test_a_search_of_format_2_continues_with_its_runs(backends: FakeBackends, la
     )
     Path("here/01-12.8.json").write_text(stored.model_dump_json())
     answer = lab(*SIMULATED, "--at-least", "13")
-    assert answer.code == 1, answer.text
-    assert "assumed to be unchanged" in answer.text
-    assert arms()[0]["runs"][0]["value"] == 12.8
-    assert 12.8 / 1.26 <= arms()[0]["edges"]["nodes_lost"]["value"] < 12.8
+    assert (answer.code, "an older version of the lab" in answer.text) == (2, True), answer.text
 
 
 @pytest.mark.parametrize(

@@ -477,7 +477,7 @@ def test_a_sweep_without_a_finished_run_may_be_corrected(backends: FakeBackends,
     assert lab(*CASCADE, "--set", "workload.pods=9").code == 0
 
 
-def test_a_sweep_of_format_1_continues_and_is_checked_from_then_on(
+def test_a_sweep_of_format_1_opens_and_says_why_it_cannot_continue(
     backends: FakeBackends, lab: Lab, mine: Path
 ) -> None:
     assert lab(*OWN_FILE).code == 0
@@ -491,9 +491,9 @@ def test_a_sweep_of_format_1_continues_and_is_checked_from_then_on(
             }
         )
     )
-    assert (lab(*OWN_FILE, "--repeat", "2").code, len(backends.runs)) == (0, 4)
-    mine.write_text(mine.read_text().replace("outage_s: ", "outage_s: 1"))
-    assert "has changed since" in lab(*OWN_FILE).text
+    refusal = lab(*OWN_FILE, "--repeat", "2")
+    assert (refusal.code, "an older version of the lab" in refusal.text) == (2, True)
+    assert (lab("report", "here").code, len(backends.runs)) == (0, 2)
 
 
 @pytest.mark.parametrize("text", ["{", "[]", '{"experiments": 3}'])
