@@ -107,11 +107,7 @@ def _read_stored_experiments(
         record = json.loads((folder / PLAN_FILE).read_text(encoding="utf-8"))
         if not _is_same_study(record, plan):
             return {}
-        by_title = record["experiments"]
-        return {
-            variant.settings: json.dumps(by_title[variant.title], indent=1, ensure_ascii=False)
-            for variant in variants
-        }
+        return texts_from_record(record, variants)
     except (OSError, *DAMAGED_RECORD_ERRORS):
         return {}  # `Study` reports the damage, the old format, or the other variants.
 
@@ -119,3 +115,14 @@ def _read_stored_experiments(
 def _is_same_study(record: Mapping[str, Any], plan: StudyPlan) -> bool:
     stored_name = RENAMED_EXPERIMENTS.get(record["experiment"], record["experiment"])
     return stored_name == plan.experiment and tuple(record["changes"]) == plan.changes
+
+
+def texts_from_record(
+    record: Mapping[str, Any], variants: Sequence[Variant]
+) -> dict[Settings, str]:
+    """Return each variant's experiment in the content of `PLAN_FILE`."""
+    by_title = record["experiments"]
+    return {
+        variant.settings: json.dumps(by_title[variant.title], indent=1, ensure_ascii=False)
+        for variant in variants
+    }

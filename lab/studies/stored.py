@@ -1,7 +1,7 @@
 """Opens the folder of a study, which is a sweep, an edge search or a comparison of runbooks.
 
 A study writes its own page while it runs, so reading it needs no judging. If the page of a sweep
-is missing, it is rendered again from the stored attempts.
+or of a simulated edge search is missing, it is rendered again from the stored attempts.
 """
 
 import json
@@ -75,6 +75,8 @@ class StoredStudy:
         """
         if self.page_file.is_file():
             return self.page_file.read_text(encoding="utf-8", errors="replace")
+        if self.kind == "edge search" and self.plan().is_simulated:
+            return self._render_simulated_search()
         if self.kind != SWEEP:
             raise self._cannot_show(f"its {self.page_file.name} is missing")
         return self._render_sweep(self._read_sweep())
@@ -120,6 +122,17 @@ class StoredStudy:
             self._read_attempts(study),
             simulated=plan.is_simulated,
         )
+
+    def _render_simulated_search(self) -> str:
+        # This import loads the simulator, which takes seconds.
+        from lab.studies.edge.stored import render_stored_search  # noqa: PLC0415
+
+        try:
+            return render_stored_search(self.folder, self.plan())
+        except DAMAGED_RECORD_ERRORS as error:
+            raise self._cannot_show(
+                f"its page is missing, and a file is damaged: {error}"
+            ) from error
 
     def _round_numbers(self) -> list[int]:
         """Return the rounds that have begun. The name of a run begins with its round."""

@@ -41,7 +41,7 @@ def search_in_simulator(
         refuse_unsupported(experiment, "sim")
     simulator.ensure_compiled(console)
     folder.mkdir(parents=True, exist_ok=True)
-    stored = _read_stored_runs(folder, spec.field)
+    stored = read_stored_runs(folder, spec.field)
 
     with console.step(f"Simulating {spec.plan.experiment}", TIMEOUT_S) as step:
 
@@ -56,7 +56,8 @@ def search_in_simulator(
         return continue_search(spec, hints={}, stored=stored, execute=execute, publish=publish)
 
 
-def _read_stored_runs(folder: Path, field: str) -> dict[str, SearchRun]:
+def read_stored_runs(folder: Path, field: str) -> dict[str, SearchRun]:
+    """Return the simulated runs in a folder, by name."""
     runs = {}
     for file in folder.glob(f"{RUN_NAME_GLOB}.json"):
         run = read_simulated_run(file)

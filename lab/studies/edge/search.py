@@ -35,7 +35,7 @@ def continue_search(
         execute: makes one run with a value of the varied field.
         publish: gets the results so far after each run, and at the end, even after an error.
     """
-    bisections = {arm: _resume(spec, arm, hints.get(arm, {}), stored) for arm in spec.arms}
+    bisections = {arm: resume(spec, arm, hints.get(arm, {}), stored) for arm in spec.arms}
 
     def results_so_far() -> list[SearchResult]:
         return [bisection.result for bisection in bisections.values()]
@@ -56,9 +56,10 @@ def continue_search(
     return results_so_far()
 
 
-def _resume(
+def resume(
     spec: SearchSpec, arm: Variant, hints: Mapping[int, float], stored: Mapping[str, SearchRun]
 ) -> Bisection:
+    """Return the search of one arm, as far as the stored runs take it."""
     names = [name for name, run in stored.items() if is_run_of(arm, name, run.value)]
     names.sort(key=run_number)
     stored_runs = [replace(stored[name], number=run_number(name)) for name in names]

@@ -244,3 +244,12 @@ def test_a_dry_run_prints_the_plan_and_changes_nothing(
         False,
     )
     assert expected in answer.text
+
+
+def test_the_page_of_a_simulated_search_is_rendered_again_without_a_run(backends, lab):
+    assert lab(*SIMULATED).code == 0
+    page, runs = Path("here/edge.html").read_text(), len(backends.simulated)
+    Path("here/edge.html").unlink()
+
+    assert lab("report", "here").code == 0
+    assert (Path("here/edge.html").read_text(), len(backends.simulated)) == (page, runs)
