@@ -11,7 +11,8 @@ from contextlib import closing
 from lab.adapters.kube import NAMESPACE, Kube, Object
 from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.backends.kind import host_paths, installation
-from lab.backends.kind.installation import TargetCluster, wait_for_no_problem
+from lab.backends.kind.installation import wait_for_no_problem
+from lab.clusters.kind.cluster import KindCluster
 from lab.core.errors import LabError, Refused, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.deployments.deployment import Deployment
@@ -55,7 +56,7 @@ def require_compatible(deployments: Sequence[Deployment]) -> None:
 
 def install_deployments(
     progress: Progress,
-    cluster: TargetCluster,
+    cluster: KindCluster,
     deployments: Sequence[Deployment],
     load_images: Callable[[], None],
 ) -> None:
@@ -225,7 +226,7 @@ def _creation_error(deployment: Deployment, item: Object, error: Unavailable) ->
 
 
 def _await_pods(
-    progress: Progress, cluster: TargetCluster, kube: Kube, deployment: Deployment
+    progress: Progress, cluster: KindCluster, kube: Kube, deployment: Deployment
 ) -> None:
     """Wait until the shipper's pods are ready, but give up at once if one of them crashes."""
     wanted = _wanted_pods(cluster, deployment)
@@ -252,7 +253,7 @@ def _await_pods(
             )
 
 
-def _wanted_pods(cluster: TargetCluster, deployment: Deployment) -> int:
+def _wanted_pods(cluster: KindCluster, deployment: Deployment) -> int:
     workload = deployment.workload
     if workload.kind == "DaemonSet":
         return len(cluster.app_nodes)

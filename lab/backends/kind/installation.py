@@ -6,17 +6,15 @@ without knowing the shipper.
 """
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import closing
 from functools import partial
-from pathlib import Path
-from typing import Protocol
 
 from lab.adapters.kube import NAMESPACE, Kube, label_selector
 from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.backends.kind import egress, host_paths
+from lab.clusters.kind.cluster import KindCluster
 from lab.core.cluster import Cluster
-from lab.core.endpoints import Endpoints
 from lab.core.errors import LabError, NotHealed, TimedOut, Unavailable
 from lab.core.files import write_atomically
 from lab.core.polling import poll
@@ -36,33 +34,19 @@ _GRACE_S = 1
 """With a grace period of 0, a pod would vanish from the API while it can still write to a node."""
 
 
-class TargetCluster(Cluster, Protocol):
-    """Represents the cluster in which the lab installs the shipper."""
-
-    state: Path  # The folder on this machine with the lab's files about the cluster
-    endpoints: Endpoints  # The ports on this machine that lead to its services, such as Kafka
-
-    @property
-    def pod_cidrs(self) -> Mapping[str, str]:
-        """Return the range of the pods' addresses on each node, by the node's name."""
-
-    def kube(self) -> Kube:
-        """Open a client of the Kubernetes API. The caller closes it."""
-
-
-def begin(progress: Progress, cluster: TargetCluster, names: Sequence[ObjectName]) -> None:
+def begin(progress: Progress, cluster: KindCluster, names: Sequence[ObjectName]) -> None:
     """Record the objects that the caller will create, and block connections that leave the lab."""
     write_atomically(cluster.state / RECORD_FILE, json.dumps(names))
     with progress.step("Blocking connections that leave the lab"):
         egress.block_egress(cluster.nodes, _all_nodes(cluster))
 
 
-def is_installed(cluster: TargetCluster) -> bool:
+def is_installed(cluster: KindCluster) -> bool:
     """Return whether the cluster has an installation, or a part of one."""
     return (cluster.state / RECORD_FILE).exists()
 
 
-def uninstall(progress: Progress, cluster: TargetCluster) -> None:
+def uninstall(progress: Progress, cluster: KindCluster) -> None:
     """Remove the installation, and confirm that it is gone.
 
     If the installation has used Kafka, Kafka gets a new pod without its listeners, users or topics.
@@ -88,7 +72,7 @@ def uninstall(progress: Progress, cluster: TargetCluster) -> None:
     forget(cluster)
 
 
-def forget(cluster: TargetCluster) -> None:
+def forget(cluster: KindCluster) -> None:
     """Delete the record of an installation that is removed, or whose cluster is gone."""
     (cluster.state / RECORD_FILE).unlink(missing_ok=True)
 
@@ -111,12 +95,12 @@ def wait_for_no_problem(
     return poll(cluster.clock, tolerant_check, timeout_s, POLL_S)
 
 
-def _all_nodes(cluster: TargetCluster) -> list[str]:
+def _all_nodes(cluster: KindCluster) -> list[str]:
     # CoreDNS forwards queries from the control plane, and a shipper may start pods on any node.
     return [cluster.control, cluster.core, *cluster.app_nodes]
 
 
-def _delete_objects(cluster: TargetCluster, kube: Kube, names: Sequence[ObjectName]) -> None:
+def _delete_objects(cluster: KindCluster, kube: Kube, names: Sequence[ObjectName]) -> None:
     """Delete the objects in the reverse order of the record, wait for that, and reset Kafka."""
     api = KubeObjects(kube)
     objects = [name for name in reversed(names) if name.kind != "Namespace"]

@@ -9,7 +9,7 @@ from typing import Protocol
 
 from lab.adapters.kube import Kube, Object
 from lab.adapters.kube_objects import ObjectName
-from lab.backends.kind.installation import TargetCluster
+from lab.clusters.kind.cluster import KindCluster
 from lab.core.progress import Progress
 from lab.deployments.destinations.routes import Route
 
@@ -28,10 +28,10 @@ class Installer(Protocol):
     def object_names(self) -> Sequence[ObjectName]:
         """Return the objects that `start` creates. The lab records them first, for the clean-up."""
 
-    def start(self, cluster: TargetCluster, kube: Kube) -> None:
+    def start(self, cluster: KindCluster, kube: Kube) -> None:
         """Begin to start an empty server, and return without waiting."""
 
-    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: KindCluster, kube: Kube) -> None:
         """Wait until the shippers can write to the server.
 
         Raises:

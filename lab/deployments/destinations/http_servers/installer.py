@@ -10,7 +10,8 @@ from pydantic import SecretStr
 
 from lab.adapters.kube import NAMESPACE, PODS, Kube
 from lab.adapters.kube_objects import KubeObjects, ObjectName
-from lab.backends.kind.installation import TargetCluster, wait_for_no_problem
+from lab.backends.kind.installation import wait_for_no_problem
+from lab.clusters.kind.cluster import KindCluster
 from lab.core.errors import Aborted, TimedOut
 from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
@@ -40,7 +41,7 @@ class HttpInstaller:
         self.routes = self._plan.routes
         self.programs = self._plan.programs
 
-    def start(self, cluster: TargetCluster, kube: Kube) -> None:
+    def start(self, cluster: KindCluster, kube: Kube) -> None:
         files = pod.config_files(self._plan, _source_addresses(cluster, kube))
         kube.apply_secret(POD_NAME, {name: SecretStr(text) for name, text in files.items()})
 
@@ -48,7 +49,7 @@ class HttpInstaller:
         objects.create(pod.code_config_map())
         objects.create(pod.pod_of(self._plan))
 
-    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: KindCluster, kube: Kube) -> None:
         """Wait until the receiver reaches all other programs."""
         programs = join_with_and(self.programs)
         title = "Starting the servers for the shipper's outputs"
@@ -84,7 +85,7 @@ class HttpInstaller:
         return None
 
 
-def _source_addresses(cluster: TargetCluster, kube: Kube) -> dict[str, list[str]]:
+def _source_addresses(cluster: KindCluster, kube: Kube) -> dict[str, list[str]]:
     """Return the addresses and ranges from which each node's requests can come."""
     sources = {node: [cidr] for node, cidr in cluster.pod_cidrs.items()}
 

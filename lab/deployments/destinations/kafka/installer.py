@@ -12,7 +12,8 @@ from pydantic import SecretStr
 
 from lab.adapters.kafka import Broker
 from lab.adapters.kube import NAMESPACE, Kube, label_selector
-from lab.backends.kind.installation import KAFKA_LISTENERS, TargetCluster, wait_for_no_problem
+from lab.backends.kind.installation import KAFKA_LISTENERS, wait_for_no_problem
+from lab.clusters.kind.cluster import KindCluster
 from lab.core.errors import Refused, TimedOut
 from lab.core.progress import Progress
 from lab.deployments.deployment import Deployment
@@ -46,7 +47,7 @@ class KafkaInstaller:
         self._topics = {topic for deployment in deployments for topic in deployment.topic_names}
         self._deleted_pod_uids: set[str] = set()  # An old pod may still be ready for a moment.
 
-    def start(self, cluster: TargetCluster, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
+    def start(self, cluster: KindCluster, kube: Kube) -> None:  # noqa: ARG002  # `Installer` has it.
         files = listeners.secret_files(self._plan)
         secrets = {name: SecretStr(text) for name, text in files.items()}
         kube.apply_secret(KAFKA_LISTENERS.name, secrets)
@@ -54,7 +55,7 @@ class KafkaInstaller:
         self._deleted_pod_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS)}
         kube.delete_pods(_KAFKA_PODS)
 
-    def wait_until_ready(self, progress: Progress, cluster: TargetCluster, kube: Kube) -> None:
+    def wait_until_ready(self, progress: Progress, cluster: KindCluster, kube: Kube) -> None:
         """Wait until a new pod of Kafka answers, and add the users and topics."""
         _require_configurable_kafka(kube)
 
@@ -66,7 +67,7 @@ class KafkaInstaller:
 
         self._add_users_and_topics(cluster)
 
-    def _add_users_and_topics(self, cluster: TargetCluster) -> None:
+    def _add_users_and_topics(self, cluster: KindCluster) -> None:
         with closing(Broker(cluster.clock, port=cluster.endpoints.kafka)) as broker:
             for login in self._plan.scram_logins:
                 broker.add_scram_user(
@@ -74,7 +75,7 @@ class KafkaInstaller:
                 )
             broker.create_topics(sorted(self._topics), REQUEST_TIMEOUT_S)
 
-    def _why_not_ready(self, cluster: TargetCluster, kube: Kube) -> str | None:
+    def _why_not_ready(self, cluster: KindCluster, kube: Kube) -> str | None:
         ready_uids = {pod["metadata"]["uid"] for pod in kube.pods(_KAFKA_PODS) if is_ready(pod)}
         if not ready_uids - self._deleted_pod_uids:
             return "its pod is not ready"
