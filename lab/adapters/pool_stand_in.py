@@ -6,8 +6,10 @@ to be undone, and it ends with its session.
 """
 
 import json
+import threading
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -37,7 +39,10 @@ def packed_stand_in_code() -> bytes:
 
 
 class PoolStandIn:
-    """Runs the stand-in until `close`. The methods are thread-safe, and raise `Unavailable`.
+    """Runs the stand-in from the first request until `close`.
+
+    The methods are thread-safe, and raise `Unavailable`. A stand-in that has ended is not started
+    again, because it would announce the same members once more.
 
     Args:
         node: the container whose network the stand-in uses.
@@ -50,7 +55,9 @@ class PoolStandIn:
     ) -> None:
         in_network = ["nsenter", f"--target={docker.inspect(node)['State']['Pid']}", "--net", "--"]
         argv = [*in_network, *PYTHON_COMMAND, json.dumps({"address": address, **settings})]
-        self._session = ProgramSession(docker, argv, packed_stand_in_code())
+        self._start = partial(ProgramSession, docker, argv, packed_stand_in_code())
+        self._lock = threading.Lock()
+        self._session: ProgramSession | None = None
 
     def steer(
         self, waiting_share: float, servers: Sequence[str], agents: Sequence[str]
@@ -63,8 +70,14 @@ class PoolStandIn:
         return self._ask()
 
     def close(self) -> None:
-        self._session.close()
+        self._started_session().close()
 
     def _ask(self, **fields: Any) -> StandInCounts:
         request = {COMMAND_KEY: "the stand-in for the gossip pool", **fields}
-        return StandInCounts(**self._session.send_and_wait(request, REPLY_TIMEOUT_S))
+        return StandInCounts(**self._started_session().send_and_wait(request, REPLY_TIMEOUT_S))
+
+    def _started_session(self) -> ProgramSession:
+        with self._lock:
+            if self._session is None:
+                self._session = self._start()
+            return self._session

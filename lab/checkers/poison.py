@@ -19,11 +19,12 @@ from lab.checkers.series import (
     present_values,
     recovery_time_s,
     samples_after_steady,
+    steady_peak,
     timed_values,
 )
 from lab.core.formatting import pluralize
 from lab.core.reasons import ReasonCode
-from lab.history.history import Event, History
+from lab.history.history import Event, History, Sample
 
 PHANTOMS_MIN = 100
 """Chosen: this many phantoms are eight times the lab's real members, so they get most gossip."""
@@ -47,8 +48,8 @@ class Poison:
     def from_history(cls, history: History, times: RunTimes) -> Self | None:
         """Return the samples, or None if no member of a stand-in came."""
 
-        def later(series: str, target: str = "pool") -> Series:
-            return samples_after_steady(history.samples(series, target), times)
+        def later(series: str) -> Series:
+            return samples_after_steady(history.samples(series, "pool"), times)
 
         first_arrival_s = first_arrival_at_s(history)
         if first_arrival_s is None:
@@ -58,7 +59,7 @@ class Poison:
             arrivals=later("stand_in_members_total"),
             stand_in_alive=later("stand_in_members_alive"),
             phantoms=later("gossip_phantoms"),
-            dropped_deaths=later("gossip_deaths_dropped", "servers"),
+            dropped_deaths=_deaths_dropped_since_steady(history, times),
         )
 
     def began_at_s(self) -> float | None:
@@ -96,6 +97,14 @@ class Poison:
             "deaths_dropped": round(peak_value(self.dropped_deaths) or 0),
             "counts_too_slow": len(slow),
         }
+
+
+def _deaths_dropped_since_steady(history: History, times: RunTimes) -> Series:
+    """Return the servers' counter without what their logs had from before the fault."""
+    counts = history.samples("gossip_deaths_dropped", "servers")
+    earlier = steady_peak(counts, times)
+    later = timed_values(samples_after_steady(counts, times))
+    return [Sample(at_s, count - earlier) for at_s, count in later]
 
 
 def first_arrival_at_s(history: History) -> float | None:

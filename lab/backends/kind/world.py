@@ -295,15 +295,14 @@ class KindWorld:
         context = observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
         context.pinned_core_groups = [cores for cores in self._pinned_cores if cores]
         if self._experiment.rest_of_pool.members:
-            context.rest_of_pool = self._start_rest_of_pool(context)
+            context.rest_of_pool = self._rest_of_pool_watch(context)
         return context
 
-    def _start_rest_of_pool(self, context: ProbeContext) -> RestOfPoolWatch:
+    def _rest_of_pool_watch(self, context: ProbeContext) -> RestOfPoolWatch:
         cluster = self.cluster
         address = cluster.docker.node_addresses(cluster.name)[cluster.core]
         settings = self._experiment.rest_of_pool.model_dump()
         stand_in = PoolStandIn(cluster.docker, cluster.core, address, settings)
-        stand_in.counts()  # This raises if the program did not start.
 
         nodes = ([cluster.core], cluster.app_nodes)
         return RestOfPoolWatch(

@@ -26,7 +26,6 @@ SUPPORTING_SERIES = (
     "pods_pending",
     "pods_terminating",
     "members_left",
-    "stand_in_members_total",
     "consul_write_ms",
     "vault_sealed",
 )

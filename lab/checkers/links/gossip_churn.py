@@ -324,7 +324,7 @@ LINK = Link(
     "as a share of the steady pool",
     unit="share",
     causes=(STARVATION_LINK, EVICTION_LINK),
-    sources=("members_alive", "members_failed"),
+    sources=("members_alive", "members_failed", "stand_in_members_total", "gossip_deaths_dropped"),
     shown_by=("member_change", "members_failed", "members_left", "joins_per_s"),
     shown_if={"gossip_phantoms": shows_phantoms, "gossip_deaths_dropped": shows_dropped_deaths},
     check=check,

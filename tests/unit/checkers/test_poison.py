@@ -60,6 +60,20 @@ def test_dropped_deaths_alone_fire_the_link():
     assert result.evidence["deaths_dropped"] == 3000
 
 
+def test_deaths_that_were_dropped_before_the_run_do_not_count():
+    story = with_stand_in(baseline()).series("gossip_deaths_dropped", "servers", lambda _: 900)
+    assert story.link(5).status == "quiet"
+
+
+@pytest.mark.parametrize(
+    ("series", "target"), [("stand_in_members_total", "pool"), ("gossip_deaths_dropped", "servers")]
+)
+def test_a_pool_is_not_called_clean_without_its_measurements(series, target):
+    story = with_stand_in(baseline())
+    del story.samples[series, target][150:]
+    assert story.link(5).status == "unknown"
+
+
 def test_the_pool_has_recovered_once_the_phantoms_are_gone():
     assert with_stand_in(cascade(), phantoms=(150, 200)).link(5).recovered_at_s == 200
 
