@@ -130,7 +130,7 @@ def test_the_cursor_follows_the_keyboard_too(opened) -> None:
         opened.keyboard.press("Shift+ArrowRight")
     assert opened.locator(".clock").first.inner_text() == "at +30.0 s"
     running = opened.locator("#panel-pods .legend li", has_text="running").locator(".value")
-    assert running.inner_text() == "14 pods"
+    assert running.inner_text() == "14"  # A legend of this many lines leaves out the unit.
     opened.keyboard.press("Escape")
     assert opened.locator(".clock").first.inner_text() == "seconds from Kafka's return"
 

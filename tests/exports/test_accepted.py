@@ -206,6 +206,6 @@ def test_the_lab_reads_its_own_experiment_back(stored: StoredRun, tmp_path: Path
     write(stored, "chaostoolkit", tmp_path)
     name = f"{stored.verdict.experiment}.yaml"
     read_back = load_experiment(str(tmp_path / name), []).model_dump(mode="json")
-    for part in ("workload", "shape", "expected"):  # newer fields have their defaults
+    for part in ("workload", "shape", "kubernetes", "expected"):  # newer fields have their defaults
         read_back[part] = {key: read_back[part][key] for key in stored.experiment[part]}
     assert {key: read_back[key] for key in stored.experiment} == stored.experiment

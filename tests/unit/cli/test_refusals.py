@@ -44,7 +44,7 @@ REFUSED = {
     "edge cascade --vary workload.pods=10..500": "workload.pods is 500",
     "sweep cascade --out here --arm 'a: title=two words'": "a value that contains a space needs quotes",
     "edge cascade --at-least 400": "it is not within --vary",
-    "pool --seed -1": "Invalid value for '--seed'",
+    "sim pool --seed -1": "Invalid value for '--seed'",
     "calibrate --pods 0": "workload.pods is 0; allowed",
     "calibrate --sim": "no runs given",
     "calibrate RUN": "RUN and --out only work with --sim",
