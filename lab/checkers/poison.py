@@ -121,13 +121,13 @@ def was_poisoned(result: LinkResult) -> bool:
 def describe_poison(evidence: dict[str, Any]) -> str:
     """Say what the servers made of the stand-in's members, from `Poison.as_evidence`."""
     text = (
-        f"{pluralize(evidence['stand_in_members'], 'member')} came and went; Consul's servers "
-        f"dropped {pluralize(evidence['deaths_dropped'], 'message')} about their deaths, "
-        f"and listed up to {pluralize(evidence['phantoms_peak'], 'gone member')} as alive"
+        f"a server listed up to {pluralize(evidence['phantoms_peak'], 'gone member')} as alive; "
+        f"{pluralize(evidence['stand_in_members'], 'member')} of the stand-in came and went, and "
+        f"the servers dropped {pluralize(evidence['deaths_dropped'], 'message')} about their deaths"
     )
     if evidence["counts_too_slow"]:
         requests = pluralize(evidence["counts_too_slow"], "request")
-        text += f", and were too slow to answer {requests} for that count"
+        text += f"; they were too slow to answer {requests} for that count"
     return text
 
 

@@ -145,6 +145,8 @@ def _late_links(platform: Sequence[LinkResult], deadline_s: float) -> list[LinkR
 def _fired_result(late: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResult:
     numbers = [result.link for result in late]
     names = ", ".join(f"{result.link} ({result.title})" for result in late)
+    # Poison keeps itself alive, so it is the likeliest reason why the others stay out too.
+    causes = [result.link for result in sorted(late, key=was_poisoned, reverse=True)]
     poisoned = "the gossip pool was still poisoned, and " if any(map(was_poisoned, late)) else ""
     return LINK.result(
         "fired",
@@ -152,7 +154,7 @@ def _fired_result(late: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResul
         fired_at_s=cause_end.deadline_s,
         peak=float(len(late)),
         recovered_at_s=latest_time_s([result.recovered_at_s for result in late]),
-        evidence={**cause_end.as_evidence(), "still_out": numbers, "explained_by": numbers},
+        evidence={**cause_end.as_evidence(), "still_out": numbers, "explained_by": causes},
     )
 
 

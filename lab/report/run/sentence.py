@@ -23,6 +23,7 @@ from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.table import LINKS
 from lab.checkers.node_losses import find_node_losses
+from lab.checkers.poison import was_poisoned
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
@@ -150,7 +151,7 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         effects += _as_sentence(_service_clauses(verdict, times))
     elif _links_with_status(verdict.links, "fired"):
         effects = _describe_cascade(history, times, verdict, changes)
-        effects += _describe_answered_requests(verdict)
+        effects += _describe_users_requests(verdict)
     else:
         effects = _describe_no_effect(history, times, verdict)
         effects += _as_sentence(_service_clauses(verdict, times))
@@ -239,10 +240,15 @@ def _describe_cascade(
     else:
         outcome = f"; {_describe_other_links(verdict, 'nothing else failed')}" if clauses else ""
 
+    # A poisoned pool explains the services' failures, so it is never left out.
+    poison = ""
+    if GOSSIP_LINK in clauses and was_poisoned(verdict.link(GOSSIP_LINK)):
+        poison = _as_sentence([clauses.pop(GOSSIP_LINK)])
+
     _, _, start_of_sentence = opening.rpartition(". ")
     room = SUMMARY_WORDS_MAX - len(start_of_sentence.split())
     cluster = join_with_and(_cluster_clauses_that_fit(clauses, room))
-    pods = describe_evicted_pods(history) if EVICTION_LINK in clauses else ""
+    pods = (describe_evicted_pods(history) if EVICTION_LINK in clauses else "") + poison
     services = _service_clauses(verdict, times)
 
     # The outcome ends the last sentence that names a link that fired.
@@ -289,13 +295,15 @@ def _service_clauses(verdict: Verdict, times: RunTimes) -> list[str]:
     return clauses
 
 
-def _describe_answered_requests(verdict: Verdict) -> str:
-    """Return a sentence on the users, if the platform failed but answered them all."""
+def _describe_users_requests(verdict: Verdict) -> str:
+    """Return a sentence on the users, if the platform failed and requests were sent."""
     figures = KeyFigures.from_verdict(verdict)
-    if figures.requests_failed != 0 or first_failure_s(verdict.links) is None:
+    if not figures.requests or first_failure_s(verdict.links) is None:
         return ""
 
     p99 = figures.describe_users_p99()
+    if figures.requests_failed:  # The sentence on the services has their number.
+        return f" The users' p99 was {p99}."
     return f" None of {figures.requests:,} user requests failed; their p99 was {p99}."
 
 

@@ -2,8 +2,7 @@
 
 import pytest
 
-from lab.checkers.links.table import LINKS
-from lab.checkers.run_times import RunTimes
+from lab.report.run.sentence import summarize_run
 from lab.report.run.why import explain_link, explanation_lines
 from tests.support.histories import END, baseline, cascade
 
@@ -40,7 +39,8 @@ def too_slow_from(story, begin_s):
 def test_members_that_come_and_go_are_no_failure_by_themselves(harmless):
     result = with_stand_in(baseline(), **harmless).link(5)
     assert result.status == "quiet"
-    assert result.reason.startswith("the pool was not poisoned: 4,000 members came and went")
+    assert result.reason.startswith("the pool was not poisoned")
+    assert "4,000 members of the stand-in came and went" in result.reason
 
 
 def test_a_pool_that_stays_poisoned_fires_links_5_and_10():
@@ -50,7 +50,8 @@ def test_a_pool_that_stays_poisoned_fires_links_5_and_10():
     assert (gossip.status, gossip.fired_at_s, gossip.after) == ("fired", 155, 4)
     assert (gossip.peak, gossip.unit, gossip.recovered_at_s) == (3000, "members", None)
     assert "listed up to 3,000 gone members as alive" in gossip.reason
-    assert "poisoned" in LINKS[5].describe(gossip, RunTimes.from_history(history))
+    assert "Consul's gossip pool was poisoned" in summarize_run(history, verdict)
+    assert verdict.link(10).after == 5
     assert "the gossip pool was still poisoned" in verdict.link(10).reason
 
 
