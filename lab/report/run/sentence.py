@@ -296,10 +296,12 @@ def _service_clauses(verdict: Verdict, times: RunTimes) -> list[str]:
 
 
 def _describe_users_requests(verdict: Verdict) -> str:
-    """Return a sentence on the users, if the platform failed and requests were sent."""
+    """Return a sentence on the users, if the platform failed but answered nearly all of them."""
     figures = KeyFigures.from_verdict(verdict)
     if not figures.requests or first_failure_s(verdict.links) is None:
         return ""
+    if 100 * (figures.requests_failed or 0) >= figures.requests:
+        return ""  # A failed request counts as a time-out, so the p99 would only repeat them.
 
     p99 = figures.describe_users_p99()
     if figures.requests_failed:  # The sentence on the services has their number.

@@ -183,6 +183,12 @@ def test_a_collapse_without_failed_requests_gives_the_users_p99(run):
     assert row in visible(render_report(run.history, verdict))
 
 
+def test_a_collapse_with_few_failed_requests_gives_the_users_p99(run):
+    verdict = with_users_p99(with_failures(run.verdict, 1, 13), steady_ms=5, later_ms=1900)
+    summary = "The users' p99 was 1.9 s, against 5 ms at rest."
+    assert summary in plain(" ".join(result_lines(run.history, verdict)))
+
+
 def test_the_table_of_links_names_the_quantity_of_each_peak(run, outputs):
     for link in run.verdict.links:
         assert plain(f"{link.measure}: peak {format_peak(link)}") in outputs["report"]
