@@ -44,6 +44,7 @@ OTHER_PROGRAMS = {
     "prometheus",
     "kafka-configs.sh",
     "cat",
+    "curl",
     "sudo",
     "systemctl",
 }

@@ -89,6 +89,7 @@ def test_the_first_screen_of_the_readme_starts_the_lab_and_runs_the_cascade_and_
     assert blocks(readme)[0].commands[1:] == [
         "make lab-up",
         "make cascade",
+        "make incident",
         "make lab-down",
         "make test",
     ]
