@@ -140,7 +140,7 @@ class StandIn:
                 self._unreadable += 1
 
     def _pass_on_if_due(self, packet: bytes, sender: str) -> None:
-        """Pass on every so many packets, to the other real members in turn."""
+        """Pass on the set share of the packets, to the other real members in turn."""
         others = [address for address in self._steering.real_members if address != sender]
         if not others:
             return
