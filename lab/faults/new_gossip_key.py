@@ -14,7 +14,7 @@ from lab.faults.operator_action import Baseline, OperatorAction, Targets
 
 class NewGossipKey(OperatorAction):
     """Restart Consul's servers with a gossip key that the old agents do not have, and replace all
-    pods at once.
+    pods.
     """
 
     action: Literal["new-gossip-key"]
@@ -26,13 +26,17 @@ class NewGossipKey(OperatorAction):
     key: Literal["new", "unchanged"] = Field(
         "new", description="unchanged: only redeploy, which is the control"
     )
+    share_at_once: float = Field(
+        1.0, gt=0, le=1, description="share of the pods that may be down at the same time"
+    )
 
     def read_baseline(self, targets: Targets) -> Baseline:
         # With this mark, a repeated `apply` starts no second redeployment.
         return {"mark": uuid4().hex[:8]}
 
     def apply(self, targets: Targets, baseline: Baseline) -> None:
-        targets.cluster.redeployment().begin(baseline["mark"], self.key, 1.0, verify=True)
+        redeployment = targets.cluster.redeployment()
+        redeployment.begin(baseline["mark"], self.key, self.share_at_once, verify=True)
 
     def undo(self, targets: Targets, baseline: Baseline) -> None:
         pass

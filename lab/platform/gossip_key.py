@@ -1,7 +1,7 @@
 """Creates the keys that encrypt Consul's gossip, and the configuration file that holds one.
 
 Each key is created once per lab, in a file that only its owner can read. Key 1 is the key at the
-start of a run, and key 2 is the new key of a redeployment. A key is passed around as a `SecretStr`,
+start of a run, and each redeployment takes the next one. A key is passed around as a `SecretStr`,
 which prints as asterisks.
 """
 

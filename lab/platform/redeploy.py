@@ -50,9 +50,9 @@ class RollingRedeployment:
             if _read_deployment_mark(kube) == mark:
                 return  # This redeployment has already begun.
 
-            encryption = _record_changed_overlay(kube, mark)
+            encryption, redeployments = _record_redeployment(kube)
             if key == "new":
-                key_number = 1 if encryption == "same-key-everywhere" else 2
+                key_number = 1 if encryption == "same-key-everywhere" else 1 + redeployments
                 verifies = verify and encryption != "on-without-verify"
                 content = gossip_file(gossip_key(key_number), verify=verifies)
                 kube.apply_secret(
@@ -129,12 +129,17 @@ def restore_deployment(kube: Kube) -> None:
     kube.merge(APP_PATH, {"spec": spec})
 
 
-def _record_changed_overlay(kube: Kube, mark: str) -> str:
-    """Make the next run apply its overlay again. Return the encryption of the present overlay."""
+def _record_redeployment(kube: Kube) -> tuple[str, int]:
+    """Make the next run apply its overlay again.
+
+    Returns:
+        The encryption of the present overlay, and its number of redeployments with this one.
+    """
     annotation = overlays.read_applied_annotation(kube)
     overlay_fields: dict[str, Any] = json.loads(annotation) if annotation else {}
-    overlays.record_applied(kube, json.dumps({**overlay_fields, "redeployed": mark}))
-    return str(overlay_fields.get("encryption", "off"))
+    redeployments = overlay_fields.get("redeployments", 0) + 1
+    overlays.record_applied(kube, json.dumps({**overlay_fields, "redeployments": redeployments}))
+    return overlay_fields.get("encryption", "off"), redeployments
 
 
 def _is_rolling_out(deployment: Object) -> bool:

@@ -11,7 +11,7 @@ from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
-from lab.platform.redeploy import APP_PATH, REDEPLOYED_ANNOTATION
+from lab.platform.redeploy import APP_PATH, REDEPLOYED_ANNOTATION, restore_deployment
 from lab.platform.reset import reset_platform
 from tests.support.fakes import FakeProgress, silent
 
@@ -64,6 +64,15 @@ def test_the_key_depends_on_the_initial_encryption_and_the_next_run_reapplies_it
     ) == (key, verifies)
     assert key not in str(kube.objects)
     assert not overlays.is_applied(kube, arm)
+
+
+def test_a_second_redeployment_has_a_key_of_its_own(cluster, kube):
+    keys = set()
+    for _ in range(2):
+        REDEPLOY.inject(cluster)
+        keys.add(kube.secrets["gossip"]["encrypt"])
+        restore_deployment(kube)
+    assert len(keys - {gossip_key(1).get_secret_value()}) == 2
 
 
 @pytest.mark.parametrize("key", ["new", "unchanged"])

@@ -216,10 +216,15 @@ def test_stop_early_is_refused_where_the_result_needs_the_recovery_phase(name, s
         load_experiment(name, ["stop_early=true", setting])
 
 
-@pytest.mark.parametrize("key", ["new", "unchanged"])
-def test_the_redeployment_waits_for_link_10_and_replaces_all_pods_at_once(tmp_path, key):
+@pytest.mark.parametrize(
+    ("settings", "key", "share"),
+    [("", "new", 1.0), ("key: unchanged, share_at_once: 0.25", "unchanged", 0.25)],
+)
+def test_the_redeployment_waits_for_link_10_and_by_default_replaces_all_pods_at_once(
+    tmp_path, settings, key, share
+):
     (step,) = load_runbook("new-gossip-key")
-    run, _ = started(tmp_path, f"{step.action}, after_link: {step.after_link}, key: {key}")
+    run, _ = started(tmp_path, f"{step.action}, after_link: {step.after_link}, {settings}")
     begun = []
     run.cluster.redeployment = lambda: SimpleNamespace(
         begin=lambda _mark, *settings, verify: begun.append((*settings, verify)),
@@ -231,6 +236,6 @@ def test_the_redeployment_waits_for_link_10_and_replaces_all_pods_at_once(tmp_pa
 
     run.judge.fired[10] = 10.0
     run.run_until(12)
-    assert begun == [(key, 1.0, True)]
+    assert begun == [(key, share, True)]
     assert [result.status for result in action_results(run.history)] == ["effective"]
     assert (run.response.finish(), run.ledger.open_entries()) == ([], [])
