@@ -359,7 +359,7 @@ class Node:
             if (folder / name).exists():
                 file = folder / name
                 break
-        return _parse_cpu_list(_read_cgroup_file(file))
+        return parse_cpu_list(_read_cgroup_file(file))
 
     # Running programs in the node
 
@@ -488,7 +488,7 @@ def _write_v1_quota(folder: Path, quota_us: int, period_us: int) -> None:
         raise
 
 
-def _parse_cpu_list(text: str) -> tuple[int, ...]:
+def parse_cpu_list(text: str) -> tuple[int, ...]:
     """Return (0, 1, 2, 5) for "0-2,5"."""
     cpus: list[int] = []
     for span in text.strip().split(","):

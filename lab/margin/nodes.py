@@ -4,9 +4,9 @@ import math
 from dataclasses import dataclass
 from typing import Self
 
-from kubernetes.utils import parse_quantity
-
 from lab.adapters.kube import Object
+from lab.adapters.scoped_kube import quantity_to_float
+from lab.agent.nodes import parse_cpu_list
 from lab.margin.result import NoMargin
 
 SHARES_PER_CORE = 1024
@@ -48,7 +48,7 @@ class Node:
             raise NoMargin("The node is not Ready, so its kubelet was not asked.", step)
 
         software = tuple(system.get(name) for name in SOFTWARE_FIELDS)
-        return cls(_parse_cores(status["capacity"]["cpu"]), software)
+        return cls(quantity_to_float(status["capacity"]["cpu"]), software)
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,26 +100,13 @@ def _reserved_cores_by_kind(config: Object) -> dict[str, float]:
     """Return the reservations that name CPU, in the order in which the kubelet enforces them."""
     # A list of cores replaces the CPU of both reservations.
     if cpu_list := config.get("reservedSystemCPUs"):
-        return {"system": _count_cpus(cpu_list)}
+        return {"system": len(set(parse_cpu_list(cpu_list)))}
 
     reservations = {}
     for kind in ("system", "kube"):
         if quantity := (config.get(f"{kind}Reserved") or {}).get("cpu"):
-            reservations[kind] = _parse_cores(quantity)
+            reservations[kind] = quantity_to_float(quantity)
     return reservations
-
-
-def _count_cpus(cpu_list: str) -> int:
-    """Count the cores in a list such as "0-1,32"."""
-    cpus: set[int] = set()
-    for part in cpu_list.split(","):
-        first, _, last = part.partition("-")
-        cpus.update(range(int(first), int(last or first) + 1))
-    return len(cpus)
-
-
-def _parse_cores(quantity: str) -> float:
-    return float(parse_quantity(quantity))  # type: ignore[no-untyped-call]
 
 
 def _to_shares(cores: float) -> int:

@@ -21,12 +21,15 @@ class Counters:
 
     Args:
         runtime: None unless the kubelet was started with `--runtime-cgroups`.
-        outside_pods_cores: the mean use of all but the pods since the boot, if it is reported.
+        total: the counter of the whole node, if it is reported.
+        pods: the counter of all pods, if it is reported.
     """
 
     kubelet: Counter
     runtime: Counter | None
-    outside_pods_cores: float | None
+    total: Counter | None
+    pods: Counter | None
+    booted_at_s: float
 
     @classmethod
     def parse(cls, summary: Object) -> Self:
@@ -38,15 +41,13 @@ class Counters:
             step = "Turn on CPUAccounting for the kubelet's systemd unit, or retry if it is new."
             raise NoMargin("The kubelet does not report its own CPU use.", step)
 
-        # The kubelet reads the two counters at different times. Over a short window, that would
-        # make their difference meaningless on a busy node.
-        total = _parse_counter(node.get("cpu"))
-        pods = _parse_counter(cpu_by_name.get("pods"))
-        outside_pods_cores = None
-        if total and pods and total.used_s > pods.used_s:
-            uptime_s = total.at_s - _parse_time_s(node["startTime"])
-            outside_pods_cores = (total.used_s - pods.used_s) / uptime_s
-        return cls(kubelet, _parse_counter(cpu_by_name.get("runtime")), outside_pods_cores)
+        return cls(
+            kubelet=kubelet,
+            runtime=_parse_counter(cpu_by_name.get("runtime")),
+            total=_parse_counter(node.get("cpu")),
+            pods=_parse_counter(cpu_by_name.get("pods")),
+            booted_at_s=_parse_time_s(node["startTime"]),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,16 +65,28 @@ class Usage:
         if first.runtime and second.runtime:
             runtime_cores = _mean_cores(first.runtime, second.runtime)
             return cls(kubelet_cores, runtime_cores, runtime_cores)
+        return cls(kubelet_cores, None, _outside_pods_cores(first, second))
 
-        if second.outside_pods_cores is None:
-            step = "Start the kubelet with --runtime-cgroups."
-            raise NoMargin("The kubelet does not report the CPU use of the runtime.", step)
-        return cls(kubelet_cores, None, second.outside_pods_cores)
+
+def _outside_pods_cores(first: Counters, second: Counters) -> float:
+    """Return the use of all but the pods, which the runtime's use cannot exceed."""
+    if not (first.total and first.pods and second.total and second.pods) or (
+        second.total.used_s <= second.pods.used_s
+    ):
+        step = "Start the kubelet with --runtime-cgroups."
+        raise NoMargin("The kubelet does not report the CPU use of the runtime.", step)
+
+    # The kubelet reads the two counters at different times, so on a busy node their difference in
+    # the window can be far too low. The mean since the boot is exact, but misses a recent rise.
+    in_window = _mean_cores(first.total, second.total) - _mean_cores(first.pods, second.pods)
+    uptime_s = second.total.at_s - second.booted_at_s
+    since_boot = (second.total.used_s - second.pods.used_s) / uptime_s
+    return max(in_window, since_boot)
 
 
 def _mean_cores(first: Counter, second: Counter) -> float:
     if second.at_s <= first.at_s or second.used_s <= first.used_s:
-        reason = "The CPU counter of kubelet or runtime did not advance, as after a restart."
+        reason = "A CPU counter of the node did not advance, as after a restart."
         raise NoMargin(reason, "Run the command again.")
     return (second.used_s - first.used_s) / (second.at_s - first.at_s)
 

@@ -35,6 +35,8 @@ class MockNode:
     )
     use: dict = field(default_factory=lambda: {"kubelet": 0.2, "runtime": 0.3})
     outside_pods_cores: float = 0.8
+    outside_pods_rise_cores: float = 0.0
+    """The use outside the pods has risen by this much just before the first request."""
     config: dict = field(default_factory=dict)
     labels: dict = field(default_factory=dict)
     system: str = "linux"
@@ -77,18 +79,16 @@ class MockNode:
         raise AssertionError(request)
 
     def _summary(self, uptime_s):
-        def cpu(cores):
-            return {
-                "time": _time(BOOT_S + uptime_s),
-                "usageCoreNanoSeconds": round(cores * uptime_s * 1e9),
-            }
+        def cpu(cores, rise_cores=0.0):
+            used_s = cores * uptime_s + rise_cores * (uptime_s - UPTIME_S)
+            return {"time": _time(BOOT_S + uptime_s), "usageCoreNanoSeconds": round(used_s * 1e9)}
 
         services = [
             {"name": name, "cpu": cpu(cores)} for name, cores in (self.use | {"pods": 1}).items()
         ]
         node = {
             "startTime": _time(BOOT_S),
-            "cpu": cpu(1 + self.outside_pods_cores),
+            "cpu": cpu(1 + self.outside_pods_cores, self.outside_pods_rise_cores),
             "systemContainers": services,
         }
         container = {"name": "app", "cpu": cpu(0.1), "memory": cpu(0.1)}

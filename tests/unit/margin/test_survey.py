@@ -173,6 +173,14 @@ def test_an_unreported_runtime_gives_a_range_and_is_never_taken_as_idle(
     assert "--runtime-cgroups" in group.reason
 
 
+@pytest.mark.parametrize(("rise", "status", "cores"), [(2.0, "unknown", 2.8), (-0.7, "ok", 0.8)])
+def test_an_unreported_runtime_counts_with_the_higher_of_its_recent_and_its_usual_use(
+    rise, status, cores
+):
+    group = only_group(use={"kubelet": 0.2}, outside_pods_rise_cores=rise)
+    assert (group.status, round(group.figures.runtime_cores_max, 1)) == (status, cores)
+
+
 @pytest.mark.parametrize(
     ("node", "reason"),
     [
