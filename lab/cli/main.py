@@ -93,19 +93,30 @@ def _run_command(log_file: Path | None) -> int:
         return _report_error(error)
     except SystemExit as exit_request:
         if exit_request.code == TYPER_INTERRUPT_EXIT_CODE:
-            advice = "lab status shows what is left"
-            return _report_error(Aborted("finish the command", "it was interrupted", advice))
+            return _report_interrupt()
         return int(exit_request.code or 0)
     except Exception as error:  # noqa: BLE001  # A bug must not look like a verdict.
-        if shortage := _describe_shortage(error):
-            return _report_error(shortage)
-        return _report_bug(error, log_file)
+        return _report_unexpected(error, log_file)
     return 0
+
+
+def _report_unexpected(error: Exception, log_file: Path | None) -> int:
+    # An interrupt inside `threading` can leave a lock released, and so cause another error.
+    if isinstance(error.__context__, KeyboardInterrupt):
+        return _report_interrupt()
+    if shortage := _describe_shortage(error):
+        return _report_error(shortage)
+    return _report_bug(error, log_file)
 
 
 def _report_error(error: LabError) -> int:
     terminal().error(error)
     return error.exit_code
+
+
+def _report_interrupt() -> int:
+    advice = "lab status shows what is left"
+    return _report_error(Aborted("finish the command", "it was interrupted", advice))
 
 
 def _report_bug(error: Exception, log_file: Path | None) -> int:

@@ -5,6 +5,7 @@ import json
 import os
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
@@ -51,6 +52,18 @@ def test_a_crash_has_its_own_exit_code_and_names_its_log(
     )
     assert str(logs()[-1]) in answer.text
     assert "in <lambda>" in logs()[-1].read_text()
+
+
+def test_an_error_that_an_interrupt_causes_is_no_bug(lab, monkeypatch):
+    def interrupt_between_release_and_acquire(_):
+        lock = threading.Lock()
+        with lock:
+            lock.release()
+            raise KeyboardInterrupt
+
+    monkeypatch.setattr(report_commands, "open_result", interrupt_between_release_and_acquire)
+    answer = lab("judge", "runs/any")
+    assert (answer.code, "it was interrupted" in answer.text) == (4, True)
 
 
 def test_the_log_has_the_command_and_its_error(lab) -> None:
