@@ -134,6 +134,11 @@ def completed_verdicts(attempts: AttemptsByVariant) -> dict[tuple[str, ...], lis
     return verdicts
 
 
+def counted_verdicts(attempts: Sequence[Attempt]) -> list[Verdict]:
+    """Return the verdicts of the attempts that count."""
+    return [attempt.counted_verdict for attempt in attempts if attempt.counted_verdict]
+
+
 def labelled_attempts(attempts: AttemptsByVariant) -> list[tuple[str, Attempt]]:
     """Return every attempt with a label that names its variant."""
     labelled = []

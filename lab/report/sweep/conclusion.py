@@ -9,11 +9,10 @@ import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
-from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, pluralize
 from lab.report.chain_figures import has_growing_backlog
 from lab.report.lost_lines import describe_extra_loss, worst_lost_share
-from lab.report.sweep.attempts import Attempt, AttemptsByVariant, has_broken_limit
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant, counted_verdicts, has_broken_limit
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
 _SENTENCES_BY_RESULT = {
@@ -129,7 +128,7 @@ def _remarks(variants: Mapping[str, Sequence[Attempt]]) -> list[str]:
         left_out_count += sum(attempt.is_left_out for attempt in attempts)
 
         held = [attempt for attempt in attempts if attempt.outcome == "held"]
-        verdicts = _counted_verdicts(held)
+        verdicts = counted_verdicts(held)
         if any(has_growing_backlog(verdict) for verdict in verdicts):
             with_growing_backlog.append(name)
         if any(has_broken_limit(verdict) for verdict in verdicts):
@@ -159,7 +158,7 @@ def _remarks(variants: Mapping[str, Sequence[Attempt]]) -> list[str]:
 
 def _describe_extra_losses(variants: Mapping[str, Sequence[Attempt]]) -> list[str]:
     """Name each variant that lost clearly more log lines than the one that lost the fewest."""
-    runs = {name: _counted_verdicts(attempts) for name, attempts in variants.items()}
+    runs = {name: counted_verdicts(attempts) for name, attempts in variants.items()}
     names = sorted(
         (name for name in runs if runs[name]), key=lambda name: worst_lost_share(runs[name])
     )
@@ -169,10 +168,6 @@ def _describe_extra_losses(variants: Mapping[str, Sequence[Attempt]]) -> list[st
         for name in names[1:]
         if (loss := describe_extra_loss(runs[name], runs[names[0]]))
     ]
-
-
-def _counted_verdicts(attempts: Sequence[Attempt]) -> list[Verdict]:
-    return [attempt.counted_verdict for attempt in attempts if attempt.counted_verdict]
 
 
 def _has_doubted_breach(attempt: Attempt) -> bool:

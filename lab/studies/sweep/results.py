@@ -10,7 +10,8 @@ from lab.core import screen
 from lab.core.files import write_atomically
 from lab.live.console import LabConsole
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
-from lab.report.sweep.attempts import Attempt, AttemptsByVariant
+from lab.report.lost_lines import describe_extra_loss
+from lab.report.sweep.attempts import Attempt, AttemptsByVariant, counted_verdicts
 from lab.report.sweep.conclusion import Conclusion
 from lab.report.sweep.page import render_page
 from lab.report.sweep.tables import SIMULATED_NOTICE, render_csv, render_markdown
@@ -92,6 +93,8 @@ def describe_early_stop(finished_rounds: int, rounds: int) -> str:
 
 
 def _render_junit(study: Study, attempts: AttemptsByVariant, rounds: int) -> bytes:
+    controls = counted_verdicts(attempts[study.first_variant.values])
+
     cases = []
     for values, variant_attempts in attempts.items():
         latest_by_round = {attempt.round: attempt for attempt in variant_attempts}
@@ -99,7 +102,13 @@ def _render_junit(study: Study, attempts: AttemptsByVariant, rounds: int) -> byt
             name = f"{attempt.label(', '.join(values))}: the run is as expected"
             was_repeated = attempt is not latest_by_round[attempt.round]
             outcome = _junit_outcome(attempt, was_repeated=was_repeated)
-            cases.append(JunitCase(name, outcome, attempt.describe()))
+            description = attempt.describe()
+
+            # As in a single run, a fix has not succeeded if it loses more lines than its control.
+            if controls and (loss := describe_extra_loss(counted_verdicts([attempt]), controls)):
+                outcome = "failure"
+                description += f"; it lost {loss} in the first variant"
+            cases.append(JunitCase(name, outcome, description))
 
         for number in range(1, rounds + 1):
             if number not in latest_by_round:

@@ -14,6 +14,7 @@ from lab.checkers.verdict import DoubtResult
 from lab.core.errors import Aborted
 from lab.runner.interrupts import Interrupted
 from tests.unit.cli.fake_backends import HELD, LOST, FakeBackends, unknown
+from tests.unit.report.test_fix_effect import with_lines
 
 pytestmark = pytest.mark.slow
 
@@ -128,6 +129,18 @@ def test_a_sweep_shows_every_attempt_in_order_everywhere(backends, lab):
     assert [outcome for _, outcome in junit()] == ["skipped", "skipped", "skipped", "passed"]
     assert "unknown, not counted 2 unfinished, not counted 1" in words(second.text)
     assert 'href="unknown-1-01/report.html"' in read("sweep.html")
+
+
+@pytest.mark.parametrize(("lost", "outcome"), [(210, "failure"), (5, "passed")])
+def test_junit_fails_a_fix_that_holds_but_loses_clearly_more_lines(backends, lab, lost, outcome):
+    def verdict(experiment):
+        is_fixed = experiment.workload.shipper == "rsyslog"
+        return with_lines(HELD, lost) if is_fixed else with_lines(LOST, 0)
+
+    script(backends, verdict, {})
+    lab(*SWEEP, "1", "--fix", "rsyslog")
+    assert [result for _, result in junit()] == ["passed", outcome]
+    assert ("it lost 21 % of the log lines" in read("junit.xml")) == (outcome == "failure")
 
 
 def test_an_interrupted_attempt_is_in_the_tables_at_once(backends, lab):
