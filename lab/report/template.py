@@ -23,7 +23,7 @@ STYLE_SHEET_FILES = (
     "pod_moves.css",
     "small.css",
     "board.css",
-    "scorecard.css",
+    "folds.css",
 )
 SCRIPT_FILES = (
     "vendor/uplot.min.js",
@@ -64,12 +64,15 @@ def render_template(name: str, chart_data: dict[str, Any] | None, **context: Any
 
 
 def render_with(
-    template: jinja2.Template, chart_data: dict[str, Any] | None, context: Mapping[str, Any]
+    template: jinja2.Template,
+    chart_data: dict[str, Any] | None,
+    context: Mapping[str, Any],
+    own_css: str = "",
 ) -> str:
     """Render a template with the styles of all pages, and with the scripts if it has charts."""
     # The JSON stands in a script element, which a "</script>" in one of its strings would end.
     chart_json = json.dumps(chart_data, separators=(",", ":")).replace("<", "\\u003c")
-    css = "".join(_read_asset(name) for name in STYLE_SHEET_FILES)
+    css = "".join(_read_asset(name) for name in STYLE_SHEET_FILES) + own_css
 
     scripts = []
     if chart_data is not None:

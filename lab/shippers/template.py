@@ -8,9 +8,11 @@ from typing import Any
 
 from lab.report.template import render_with, template_environment
 
-_ENVIRONMENT = template_environment(Path(__file__).parent / "templates")
+_FOLDER = Path(__file__).parent / "templates"
+_ENVIRONMENT = template_environment(_FOLDER)
 
 
 def render_template(name: str, chart_data: dict[str, Any] | None = None, **context: Any) -> str:
     """Render a template of this package, like `lab.report.template.render_template`."""
-    return render_with(_ENVIRONMENT.get_template(name), chart_data, context)
+    css = (_FOLDER / "scorecard.css").read_text(encoding="utf-8")
+    return render_with(_ENVIRONMENT.get_template(name), chart_data, context, css)
