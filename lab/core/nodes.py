@@ -432,7 +432,4 @@ def in_parallel(nodes: Iterable[str], act: Callable[[str], T]) -> list[T]:
 
 def pods_weight_ratio(weights: Mapping[str, float]) -> float:
     """Return the pods' CPU weight as a multiple of the kubelet's, given the weights by cgroup."""
-    # In older histories, both cgroups are within `PODS_SLICE`.
-    pods_group = PODS if PODS in weights else PODS_SLICE
-    kubelet_group = KUBELET if KUBELET in weights else f"{PODS_SLICE}/kubelet.service"
-    return weights[pods_group] / weights[kubelet_group]
+    return weights[PODS_SLICE] / weights[KUBELET]

@@ -9,6 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
+from lab.agent.nodes import KUBELET, PODS, PODS_SLICE
 from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import EXPECT_HELD, FIXES, whole_platform_links
 from lab.faults.fault import Action
@@ -82,6 +83,27 @@ def is_command_of_fix(command: str) -> bool:
         if is_setting_of_fix and next_words == EXPECT_HELD:
             return True
     return False
+
+
+def upgrade_sizing(settings: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a history's settings with the values for its machine, which were its corrections."""
+    if settings.get("calibrated_values") or not settings.get("corrections"):
+        return settings
+    return {**settings, "calibrated_values": settings["corrections"]}
+
+
+def competing_weights(weights: Mapping[str, float]) -> Mapping[str, float]:
+    """Return the weights of pods and kubelet under today's names. Both were within one slice."""
+    return {
+        PODS_SLICE: weights.get(PODS) or weights[PODS_SLICE],
+        KUBELET: weights.get(KUBELET) or weights[f"{PODS_SLICE}/kubelet.service"],
+    }
+
+
+def calibrated_cores(settings: Mapping[str, Any]) -> float | None:
+    """Return the CPU use from which a node's cap was set, in a history without sizing figures."""
+    use_cores: float | None = (settings.get("calibration") or {}).get("use_cores")
+    return use_cores
 
 
 def fault_fields(

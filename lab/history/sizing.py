@@ -14,7 +14,9 @@ from typing import Any, Self
 from pydantic import BaseModel, ValidationError
 
 from lab.core.formatting import number
+from lab.core.nodes import pods_weight_ratio
 from lab.core.stored import open_stored
+from lab.history import older
 
 
 @dataclass(frozen=True, slots=True)
@@ -112,13 +114,16 @@ class SizingRecord(BaseModel, frozen=True):
     is_compared: bool = False
 
     @property
-    def values_for_machine(self) -> dict[str, int | float]:
-        """Return the `calibrated_values`, or the corrections of an older history without them."""
-        return self.calibrated_values or self.corrections
+    def pods_weight_ratio(self) -> float | None:
+        """Return the pods' CPU weight as a multiple of the kubelet's, if the weights were read."""
+        if not self.cpu_weights:
+            return None
+        return pods_weight_ratio(older.competing_weights(self.cpu_weights))
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> Self:
         """Read the record from a history's settings. A damaged field counts as missing."""
+        settings = older.upgrade_sizing(settings)
         try:
             return cls.model_validate(settings)
         except ValidationError as error:

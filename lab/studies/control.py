@@ -109,7 +109,7 @@ def _had_same_inputs(folder: Path, experiment: Experiment) -> bool:
 
     # The lab has adapted some values of the stored run to this machine, such as the backlog.
     sizing, _ = read_sizing(folder / HISTORY_FILE)
-    wanted = Corrections(sizing.values_for_machine).apply(experiment).model_dump(mode="json")
+    wanted = Corrections(sizing.calibrated_values).apply(experiment).model_dump(mode="json")
     stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
     if {**stored, "stop_early": False} != {**wanted, "stop_early": False}:
         return False

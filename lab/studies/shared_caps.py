@@ -65,7 +65,7 @@ def _record_for_follower(history: History, caps: CpuCaps | None) -> SizingRecord
     changes = {
         "caps": caps,
         # The values that were adapted to this machine, such as the backlog, must be the same.
-        "calibrated_values": record.values_for_machine,
+        "calibrated_values": record.calibrated_values,
         # The earlier run's speeds tell later whether the machine has changed in between.
         **reference_settings(history),
         "control_flood_slowdown": flood_slowdown(history),
@@ -85,7 +85,7 @@ def _scale_to_requested_multiple(
     stored_multiple: float = stored_experiment["shape"]["cap_multiple"]
 
     # A small machine may have lowered the stored multiple, which the user did not ask to undo.
-    requested_multiple = Corrections(record.values_for_machine).apply(experiment).shape.cap_multiple
+    requested_multiple = Corrections(record.calibrated_values).apply(experiment).shape.cap_multiple
     factor = requested_multiple / stored_multiple
     return replace(caps, app_cap_cores=round(factor * caps.app_cap_cores, 4))
 

@@ -31,7 +31,7 @@ from lab.checkers.links.nodes_not_ready import (
 )
 from lab.checkers.machine import extend_shortage, find_shortage, find_stalls, high_steal_share
 from lab.checkers.periods import merge_periods
-from lab.core.nodes import CAP_MULTIPLE_LOWEST, pods_weight_ratio
+from lab.core.nodes import CAP_MULTIPLE_LOWEST
 
 LATE_SAMPLES_SHARE_MAX = 0.1
 """The nodes' CPU limits leave room for the probes, so more late samples mean a starved lab."""
@@ -77,8 +77,7 @@ def wrong_weights(run: MeasuredRun) -> Iterator[Finding]:
 
 def _describe_low_weight(run: MeasuredRun) -> str | None:
     wanted_ratio = run.history.experiment.shape.pods_weight
-    weights = run.history.sizing.cpu_weights
-    ratio = pods_weight_ratio(weights) if weights else None
+    ratio = run.history.sizing.pods_weight_ratio
     if ratio is not None and ratio < PODS_WEIGHT_SHARE_MIN * wanted_ratio:
         return (
             f"the CPU weight of an app node's pods is {ratio:.1f} times that of its kubelet "

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
 from lab.checkers.system_cpu import margin_of_app_nodes
-from lab.core.nodes import pods_weight_ratio
 from lab.history.history import History
 from lab.history.sizing import MachineCheck, SizingFigures
 
@@ -77,10 +76,9 @@ def _describe_cpu_use(sizing: SizingFigures) -> Iterator[str]:
 
 def _describe_cpu_weight(history: History) -> Iterator[str]:
     """Say that the lab chose the pods' CPU weight, and what that left the kubelet in the flood."""
-    weights = history.sizing.cpu_weights
-    if weights:
+    if ratio := history.sizing.pods_weight_ratio:
         yield (
-            f"The pods had {pods_weight_ratio(weights):.0f} times the CPU weight of the kubelet. "
+            f"The pods had {ratio:.0f} times the CPU weight of the kubelet. "
             "This weight is the lab's choice (shape.pods_weight), and is not known from the "
             "incident. With a high weight, a full node starves its kubelet."
         )

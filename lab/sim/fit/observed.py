@@ -19,6 +19,7 @@ import numpy as np
 from lab.core.errors import Refused
 from lab.core.requests import find_requests, read_requests
 from lab.experiments.model import Shape
+from lab.history import older
 from lab.history.history import HISTORY_FILE, History
 from lab.sim.chain.parameters import system_share_factor
 from lab.sim.fit.windows import Floats, Mask, TimeWindows, WindowedSamples
@@ -171,10 +172,8 @@ def _calibrated_cores(history: History) -> float:
     if sizing:
         return float(sizing.app_use_cores or np.nan)
 
-    # Older runs have the figure in their settings.
     settings = history.prepared_settings or history.header["settings"]
-    use_cores = (settings.get("calibration") or {}).get("use_cores")
-    return float(use_cores or np.nan)
+    return float(older.calibrated_cores(settings) or np.nan)
 
 
 def _renewal_gaps_s(windows: TimeWindows, is_starved: Mask) -> Floats:
