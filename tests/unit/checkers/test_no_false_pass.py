@@ -1,6 +1,6 @@
 """A recorded run that held no longer passes if a series is damaged, or if the machine's speed changes.
 
-The recordings are `lab run cascade --fix broker-quota` and `lab run ordinary-day`, without the events that no checker needs.
+The recordings are `lab run cascade --fix broker-quota` and `lab run ordinary-day` with blocking queries, and the latter with the stand-in.
 """
 
 from dataclasses import replace
@@ -23,7 +23,7 @@ from tests.support.recordings import recorded
 pytestmark = pytest.mark.slow
 
 SEED = 20190115
-RUNS = ("quota-fix", "ordinary-day")
+RUNS = ("quota-fix", "ordinary-day", "stand-in-day")
 SERIES = sorted(
     {name for link in LINKS.values() for name in link.sources}
     | {
@@ -103,8 +103,9 @@ def test_a_recording_passes_despite_short_gaps_and_the_usual_drift(run):
     assert judge(history, None).as_expected
 
 
-def test_the_property_covers_every_series_that_a_link_reads(monkeypatch):
-    history, read, samples = recorded("quota-fix"), set(), History.samples
+@pytest.mark.parametrize("run", ["quota-fix", "stand-in-day"])
+def test_the_property_covers_every_series_that_a_link_reads(monkeypatch, run):
+    history, read, samples = recorded(run), set(), History.samples
     monkeypatch.setattr(
         History,
         "samples",
@@ -118,7 +119,8 @@ def test_the_property_covers_every_series_that_a_link_reads(monkeypatch):
 @pytest.mark.parametrize("series", SERIES)
 def test_no_run_passes_with_a_series_that_is_damaged_for_long(series, damage):
     chance = np.random.default_rng([SEED, *f"{series} {damage}".encode()])
-    run, reason = str(chance.choice(RUNS)), str(chance.choice(FAILURES))
+    runs_with_series = [run for run in RUNS if recorded(run).targets(series)]
+    run, reason = str(chance.choice(runs_with_series)), str(chance.choice(FAILURES))
     times, length_s = RunTimes.from_history(recorded(run)), chance.uniform(100, 250)
     begin_s = chance.uniform(0, times.end_s - times.steady_end_s - 100)
     change = {
