@@ -164,7 +164,9 @@ def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, ca
 @pytest.fixture(scope="module")
 def incident(workdir):
     settings = ["--set", "recovery_ends_early=true", "--set", "recovery_s=600"]
-    return run_command(workdir, "incident", "run", "incident", "--runbook=new-gossip-key", *settings)
+    return run_command(
+        workdir, "incident", "run", "incident", "--runbook=new-gossip-key", *settings
+    )
 
 
 def test_the_pool_is_poisoned_by_a_cheap_stand_in_and_no_server_is_killed(incident):

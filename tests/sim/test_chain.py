@@ -284,9 +284,7 @@ def test_each_measured_weight_fires_the_links_of_containers_in_four_of_five_seed
             row["fired_links"] for row in csv.DictReader(file) if row["pods_weight"] == weight
         }
 
-    verdicts = [
-        judged("cascade", seed, f"shape.pods_weight={weight}") for seed in range(1, 6)
-    ]
+    verdicts = [judged("cascade", seed, f"shape.pods_weight={weight}") for seed in range(1, 6)]
     found = [" ".join(map(str, fired(verdict))) for verdict in verdicts]
     assert found.count(links) >= 4, found
 
@@ -369,9 +367,7 @@ def test_an_ordinary_day_holds_while_the_oldest_pods_are_replaced_one_at_a_time(
 
 
 def test_with_one_service_for_all_queries_a_replaced_pod_takes_vault_down() -> None:
-    assert 7 in fired(
-        judged("ordinary-day", 1, "workload.services=shared")
-    )
+    assert 7 in fired(judged("ordinary-day", 1, "workload.services=shared"))
 
 
 def test_a_cascade_with_a_shared_service_says_that_its_order_is_not_that_of_containers() -> None:

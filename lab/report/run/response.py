@@ -40,10 +40,17 @@ def describe_outcome(recovery: Recovery) -> str:
 
 def describe_recovery(recovery: Recovery) -> str:
     """Return sentences on the recovery, and on the requests that it cost."""
-    sentences = [f"The platform {describe_outcome(recovery)}: {recovery.reason}."]
+    if recovery.has_acted:  # The summary has already given the time.
+        status = "possibly recovered" if recovery.status == "unknown" else recovery.status
+        sentences = [f"The platform counts as {status}, because {recovery.reason}."]
+        period = "After the first action"
+    else:
+        sentences = [f"The platform {describe_outcome(recovery)}: {recovery.reason}."]
+        period = "In that time"
+
     if recovery.requests:
         requests = pluralize(recovery.requests, "request")
-        sentences.append(f"In that time, {recovery.requests_failed:,} of {requests} failed.")
+        sentences.append(f"{period}, {recovery.requests_failed:,} of {requests} failed.")
     return " ".join(sentences)
 
 
