@@ -45,7 +45,7 @@ from lab.live.console import terminal
 os.geteuid = lambda: 0
 packages.host_distribution = lambda: packages.DEBIAN_12
 shell.which = lambda _: None
-shell.run = shell.run_unchecked = lambda argv, **_: print("ran", *argv[:2])
+shell.run = shell.run_unchecked = lambda argv, **_: print("ran", *argv)
 console = terminal()
 try:
     with console.step("Starting"):
@@ -70,3 +70,4 @@ def test_on_a_terminal_root_is_asked_before_packages_are_installed(keys, install
 def test_without_a_terminal_they_are_installed_without_a_question():
     output = subprocess.check_output([sys.executable, "-c", INSTALL], stdin=subprocess.DEVNULL)
     assert b"ran apt-get install" in output
+    assert b"DPkg::Lock::Timeout" in output
