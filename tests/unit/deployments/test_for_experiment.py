@@ -138,3 +138,14 @@ def test_a_copy_of_a_stock_config_is_accepted(name, form):
 def test_the_table_has_the_age_at_which_a_stock_config_drops_a_line(stock):
     parsed_s = prepared(with_config(stock.config, stock.name)).line_age_s_max
     assert LINE_AGE_S_BY_CONFIG.get(stock.config, math.inf) == parsed_s
+
+
+def test_a_path_for_another_namespace_gets_advice_that_an_experiment_can_follow(tmp_path):
+    config = tmp_path / "syslog-ng.conf"
+    config.write_text(
+        "@version: 3.38\n"
+        'log { source { wildcard-file(base-dir("/var/log/containers") filename-pattern("app-*_shop_*.log")); };\n'
+        'destination { kafka-c(bootstrap-servers("kafka:9092") topic("logs")); }; };\n'
+    )
+    with pytest.raises(Refused, match="--writer-namespace shop; otherwise let it read /var/log"):
+        prepared(load_experiment("cascade", [f"workload.deployment={config}"]))

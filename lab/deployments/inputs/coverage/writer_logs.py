@@ -108,8 +108,9 @@ def _redirect_a_path(container: Container, settings: Settings, writers: WriterPo
 
     patterns = join_with_and(list(dict.fromkeys(settings.log_patterns)))
     cause = f"it reads {patterns}, where the lab cannot put the logs of several pods"
-    option = namespace_option(container, settings.log_paths[0])
-    advice = option or f"for the test, let it read {PODS_FOLDER}/*/*/*.log"
+    advice = f"for the test, let it read {PODS_FOLDER}/*/*/*.log"
+    if option := namespace_option(container, settings.log_paths[0]):
+        advice = f"in a shipper test, use {option}; otherwise let it read {PODS_FOLDER}/*/*/*.log"
     raise mistake(settings.log_patterns[0], cause, advice)
 
 
