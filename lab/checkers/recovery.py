@@ -35,6 +35,7 @@ class Requirement(NamedTuple):
     problem: str  # What is wrong while it is not met, as in "nodes were NotReady".
     met_since_s: float | None
     is_gap: bool = False  # The problem is a gap in the measurements, so the recovery is unknown.
+    is_link: bool = False  # `problem` only names a link, so that one phrase can list them all.
 
 
 class LinkRecovery(VerdictPart):
@@ -155,7 +156,7 @@ def _status_and_reason(
     steady_since_s = _all_met_since_s(requirements)
     if steady_since_s is None:
         unmet = [requirement for requirement in requirements if requirement.met_since_s is None]
-        problems = join_with_and([requirement.problem for requirement in unmet])
+        problems = _describe_problems(unmet)
         if all(requirement.is_gap for requirement in unmet):
             return "unknown", f"at the end, {problems}"
         return "not recovered", f"at the end, {problems}"
@@ -171,6 +172,14 @@ def _status_and_reason(
     if unknown:
         reason += f", but {join_with_and(unknown)} could not be judged"
     return "recovered", reason
+
+
+def _describe_problems(unmet: Sequence[Requirement]) -> str:
+    problems = [requirement.problem for requirement in unmet if not requirement.is_link]
+    if links := [requirement.problem for requirement in unmet if requirement.is_link]:
+        state = "was out of its" if len(links) == 1 else "were out of their"
+        problems.append(f"{join_with_and(links)} {state} steady range")
+    return join_with_and(problems)
 
 
 def recovered_at_s(
@@ -239,8 +248,7 @@ def link_requirements(links: Sequence[LinkResult]) -> list[Requirement]:
         if UNSEEN_AT_END in result.evidence:
             requirements.append(Requirement(f"{name} was not measured", None, is_gap=True))
         elif result.status == "fired":
-            problem = f"{name} was out of its steady range"
-            requirements.append(Requirement(problem, result.recovered_at_s))
+            requirements.append(Requirement(name, result.recovered_at_s, is_link=True))
     return requirements
 
 

@@ -99,6 +99,12 @@ def test_a_run_without_actions_needs_the_same_evidence_for_a_recovery(until_s, l
     assert summarize_run(history, verdict).endswith(f"the system {ending}")
 
 
+def test_links_that_did_not_recover_share_one_phrase():
+    reason = acted(histories.cascade(), "add-app-cpu", 130).verdict().recovery.reason
+    assert reason.count("link ") > 1
+    assert reason.count("steady range") == 1
+
+
 def test_a_failure_without_a_fault_is_no_recovery():
     history, verdict = (
         histories.baseline().add(100, "node", node=histories.APP_NODES[0], ready="Unknown").judged()
