@@ -89,7 +89,8 @@ def test_the_weights_equal_the_files_and_the_daemonset_keeps_and_restores_them(c
     default = service_weight(cluster, plain)
 
     def is_raised():
-        return service_weight(cluster, fixed) == default
+        weights = cluster.weights(fixed)
+        return weights["/system.slice"] == max(default, weights["/kubepods.slice"] // 3)
 
     with enforced_reservation(cluster, enforced), enforced_reservation(cluster, fixed):
         reserved = service_weight(cluster, fixed)
