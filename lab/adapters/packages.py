@@ -153,8 +153,9 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
         update_command = ["apt-get", "update", "--quiet"]
         shell.run_unchecked(update_command, timeout_s=INSTALL_TIMEOUT_S, env=no_prompts)
 
-        # On a new machine, automatic updates often hold dpkg's lock for some minutes.
         step.set_detail("")
+
+        # Without this option, apt-get fails at once if another installation holds dpkg's lock.
         await_lock = f"--option=DPkg::Lock::Timeout={INSTALL_TIMEOUT_S / 2:.0f}"
         shell.run([*command.split(), await_lock], timeout_s=INSTALL_TIMEOUT_S, env=no_prompts)
     return packages
