@@ -19,7 +19,7 @@ from docker.types import IPAMConfig, IPAMPool
 
 from lab.adapters.engine_address import address
 from lab.agent.priority import CGROUP_NAME
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import Command, Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S
 
 EngineObject = dict[str, Any]
@@ -137,7 +137,8 @@ class Docker:
         try:
             self._api = APIClient(host, version="auto", timeout=timeout_s)  # type: ignore[arg-type]
         except DockerException as error:
-            raise Refused("reach the container engine", str(error), "lab doctor") from error
+            advice = Command("lab doctor")
+            raise Refused("reach the container engine", str(error), advice) from error
 
         is_proxied = not base_url and host != address().host
         if is_proxied:
@@ -517,6 +518,6 @@ def _translate_errors(tried: str) -> Iterator[None]:
     except NotFound as error:
         raise Unavailable(tried, f"not found: {error.explanation}") from error
     except APIError as error:  # The message is not shortened, because Docker puts the cause last.
-        raise Unavailable(tried, str(error.explanation or error), "lab doctor") from error
+        raise Unavailable(tried, str(error.explanation or error), Command("lab doctor")) from error
     except (*other_errors, OSError, KeyError) as error:
         raise Unavailable(tried, f"{type(error).__name__}: {error}") from error

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Iterator, Sequence
 
 from lab.adapters import shell
-from lab.core.errors import LabError, Unavailable
+from lab.core.errors import Command, LabError, Unavailable
 
 MISSING_LAYER_ERROR = (
     "Docker's containerd image store did not download a layer that another image had unpacked, "
@@ -79,9 +79,9 @@ def _parse_statuses(table: str) -> dict[str, str]:
 def _remedy() -> str:
     remedy = (
         "upgrade to a Docker that has the fix moby/moby#53615, "
-        "or turn its containerd image store off, then: lab down --all && lab up"
+        "or turn its containerd image store off, then: " + Command("lab down --all && lab up")
     )
     # Only root on Linux can build the base images.
     if sys.platform == "linux" and os.geteuid() == 0:
-        return f"lab images build; or {remedy}"
+        return Command("lab images build") + "; or " + remedy
     return remedy

@@ -25,7 +25,7 @@ from pydantic import SecretStr
 from tenacity import RetryCallState, retry, retry_if_exception_type, stop_before_delay
 from yaml import YAMLError  # The kubernetes package reads a kubeconfig with PyYAML.
 
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import Command, Refused, Unavailable
 from lab.core.paths import KUBECONFIG
 
 Object = dict[str, Any]
@@ -221,7 +221,7 @@ class DirectTransport:
             )
         except (ConfigException, YAMLError, OSError) as error:
             cause = str(error)[:_MESSAGE_CHARS_MAX]
-            raise Refused(f"read the kubeconfig {kubeconfig}", cause, "lab up") from error
+            raise Refused(f"read the kubeconfig {kubeconfig}", cause, Command("lab up")) from error
 
         configuration.proxy = None  # The API server is on this host.
         self._server = configuration.host

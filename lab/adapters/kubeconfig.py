@@ -14,7 +14,7 @@ from typing import Any
 
 from lab.adapters import shell
 from lab.core import paths
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 
 KUBECTL_TIMEOUT_S = 30.0
 """kubectl starts within a second, or within ten on a busy machine."""
@@ -68,7 +68,7 @@ def kubectl() -> str:
     lab_copy = paths.cache() / "bin" / "kubectl"
     program = lab_copy if lab_copy.is_file() else installed_kubectl()
     if program is None:
-        advice = "install it, or let the lab get one: lab images ensure"
+        advice = "install it, or let the lab get one: " + Command("lab images ensure")
         raise Refused("find kubectl", "it is not installed", advice)
     return str(program)
 

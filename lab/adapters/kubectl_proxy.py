@@ -24,7 +24,7 @@ from urllib3.exceptions import ClosedPoolError, HTTPError, ProtocolError
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kubeconfig import KUBECTL_TIMEOUT_S, Context, login_plugin
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import Command, Refused, Unavailable
 
 LOGIN_TIMEOUT_S = 300.0
 """A login plugin may wait for a person to sign in with a browser."""
@@ -128,7 +128,7 @@ class KubectlProxy:
             return
 
         tried = f"log in to {self._context.server}"
-        advice = f"log in until this works: kubectl {self._context.options} get nodes"
+        advice = "log in until this works: " + Command(f"kubectl {self._context.options} get nodes")
         try:
             self._process.request("GET", "/version", timeout=LOGIN_TIMEOUT_S).drain_conn()
         except LoginFailed as error:
@@ -231,7 +231,7 @@ class _ProxyProcess:
         else:
             errors = stderr.decode(errors="replace").strip()
             cause = errors[-_MESSAGE_CHARS_MAX:] or "kubectl proxy did not start"
-        advice = f"kubectl {context.options} get nodes"
+        advice = Command(f"kubectl {context.options} get nodes")
         raise Refused(f"use the context {context.name}", cause, advice)
 
     def _kubectl_error(self, text: str) -> Unavailable:

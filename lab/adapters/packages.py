@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from lab.adapters import shell
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.progress import Progress
 
 ENGINE_TOOLS = ("docker", "dockerd", "containerd", "runc", "iptables", "ip")
@@ -135,7 +135,7 @@ def install_missing(programs: Iterable[str], progress: Progress) -> list[str]:
     system = host_distribution()
     command = install_command(missing, system)
     tried = f"install {', '.join(missing)}"
-    advice = f"sudo {command}" if system.install else command
+    advice = Command(f"sudo {command}") if system.install else command
     if not system.has_apt:
         raise Refused(tried, "the lab can only install packages on Debian and Ubuntu", advice)
     if os.geteuid() != 0:

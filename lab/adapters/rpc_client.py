@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from concurrent.futures import Future
 from typing import Any
 
-from lab.core.errors import Unavailable
+from lab.core.errors import Command, Unavailable
 
 
 class RpcClient:
@@ -76,7 +76,9 @@ class RpcClient:
         for request_id in list(self._pending):
             reply = self._claim_reply(request_id)
             if reply is not None:
-                error = Unavailable("reach the node agent", f"it has ended: {cause}", "lab heal")
+                error = Unavailable(
+                    "reach the node agent", f"it has ended: {cause}", Command("lab heal")
+                )
                 reply.set_exception(error)
 
     def _claim_reply(self, request_id: int) -> Future[Any] | None:
@@ -92,4 +94,4 @@ def timeout_error(command: str, within_s: float, node: str = "a node") -> Unavai
     """Return the error for a command that got no reply in time."""
     action = command.replace("_", " ")
     cause = f"the node agent did not answer within {within_s:g} s"
-    return Unavailable(f"{action} on {node}", cause, "lab status")
+    return Unavailable(f"{action} on {node}", cause, Command("lab status"))

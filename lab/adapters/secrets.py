@@ -10,7 +10,7 @@ from pathlib import Path
 
 from pydantic import Field, SecretStr, ValidationError
 
-from lab.core.errors import Refused
+from lab.core.errors import START_OVER, Refused
 from lab.core.files import write_atomically
 from lab.core.strict import Strict
 
@@ -55,4 +55,4 @@ class VaultKeys(Strict):
         except ValidationError:
             # The original error is dropped, because it quotes the file.
             cause = "the file does not have Vault keys"
-            raise Refused(f"read the Vault keys in {path}", cause, "lab down && lab up") from None
+            raise Refused(f"read the Vault keys in {path}", cause, START_OVER) from None

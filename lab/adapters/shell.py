@@ -20,7 +20,7 @@ from subprocess import DEVNULL, PIPE
 from typing import IO, Any, TypedDict, Unpack
 
 from lab.adapters.engine_address import address
-from lab.core.errors import LabError, Unavailable
+from lab.core.errors import Command, LabError, Unavailable
 
 OUTPUT_BYTES_MAX = 16 * 1024 * 1024
 """The largest expected output, that of `docker inspect`, is below 1 MB. The limit keeps runaway
@@ -77,7 +77,7 @@ def run(argv: Sequence[str], *, timeout_s: float, **options: Unpack[RunOptions])
     command = shlex.join(argv)
     output = result.err.strip() or result.out.strip()
     log = options.get("log")
-    advice = f"read {log}" if log else f"run it by hand: {command}"
+    advice = f"read {log}" if log else "run it by hand: " + Command(command)
     raise LabError(f"run {command}", f"exit {result.code}: {output[-LOG_TAIL_BYTES:]}", advice)
 
 

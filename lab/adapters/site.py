@@ -15,7 +15,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 
 HOST = "127.0.0.1"
 BODY_BYTES_MAX = 4096
@@ -69,7 +69,8 @@ def listen(port: int) -> socket.socket:
         return socket.create_server((HOST, port))
     except OSError as error:
         cause = error.strerror or str(error)
-        raise Refused(f"listen on {HOST}:{port}", cause, "lab serve --port 8322") from error
+        advice = Command("lab serve --port 8322")
+        raise Refused(f"listen on {HOST}:{port}", cause, advice) from error
 
 
 def listener_url(listener: socket.socket) -> str:

@@ -16,7 +16,7 @@ from lab.backends.gc_control import gc_disabled
 from lab.backends.stored_result import Files, Listing, StoredResult
 from lab.checkers.verdict import Verdict
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused, join_messages
 from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE, LOGS_FOLDER, History
 from lab.live.console import LabConsole
@@ -187,7 +187,7 @@ class JudgedRun(StoredResult):
         if self.report.is_file():
             notes = [f"report: {self.report}"]
         else:
-            notes = [f"report: lab report {folder}"]
+            notes = ["report: " + Command(f"lab report {folder}")]
 
         runbook = self.folder / RUNBOOK_FILE
         if runbook.is_file():
@@ -205,7 +205,7 @@ class JudgedRun(StoredResult):
             notes.append(f"what to do on your platform: {ADVICE_PAGE}")
             steps += suggestions
 
-        note_lines = screen.wrap("\n".join(notes), hang=2, columns=columns)
+        note_lines = screen.wrap(join_messages("\n", notes), hang=2, columns=columns)
         return note_lines + screen.next_steps(*steps, columns=columns)
 
     def _align(self, letter: str) -> AlignedRun:

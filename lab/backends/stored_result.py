@@ -14,7 +14,7 @@ from typing import ClassVar, Self
 
 from lab.backends.gc_control import gc_disabled
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.files import write_atomically
 from lab.history.history import HISTORY_FILE
 from lab.live.console import LabConsole
@@ -153,7 +153,8 @@ class StoredResult(ABC):
     @classmethod
     def next_step(cls, folder: Path) -> str:
         """Return the advice for an error from a command that does not take this kind."""
-        return f"print its result with `lab judge {quote(str(folder))}`, or {cls.alternative}"
+        command = Command(f"lab judge {quote(str(folder))}")
+        return "print its result with `" + command + f"`, or {cls.alternative}"
 
     def export(self, form: str) -> ExportedFiles:
         """Return the files of the format `form`. Raise `Refused` if this kind does not have it."""
@@ -183,6 +184,6 @@ class StoredResult(ABC):
             except OSError as error:
                 advice = (
                     "free disk space, or copy the run to a folder that you can write to: "
-                    f"cp -r {quote(str(self.folder))} /tmp"
+                    + Command(f"cp -r {quote(str(self.folder))} /tmp")
                 )
                 raise Refused(f"write {path}", error.strerror or str(error), advice) from error

@@ -126,7 +126,7 @@ def _list_actions() -> None:
     except Refused as error:
         for name, action in OPERATOR_ACTIONS.items():
             console.text(f"{name:<{NAME_COLUMNS}}{unwrap(action.__doc__)}", hang=NAME_COLUMNS)
-        console.text(f"You cannot act now, because {error.cause}. Try: {error.next_step}")
+        console.text(f"You cannot act now, because {error.cause}. Try: " + error.next_step)
         return
 
     if not buttons:

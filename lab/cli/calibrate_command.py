@@ -21,7 +21,7 @@ from lab.cli.reference_runs import (
     read_experiment_without_seed,
 )
 from lab.core import paths, screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, History
 from lab.live.console import LabConsole, terminal
@@ -74,7 +74,7 @@ def calibrate(
     if sim:
         _fit_simulator(runs or [], out or paths.cache() / USER_CALIBRATION_FILE, seeds)
     elif runs or out:
-        advice = "lab calibrate --sim RUN..., or lab calibrate without arguments"
+        advice = Command("lab calibrate --sim RUN...") + ", or leave the arguments out"
         raise Refused("calibrate", "RUN and --out only work with --sim", advice)
     else:
         _calibrate_machine(pods, requests_per_s)
@@ -112,7 +112,8 @@ def _fit_simulator(folders: list[Path], out: Path, seeds: int) -> None:
     from lab.backends.simulator import history_sha256  # noqa: PLC0415
 
     if not folders:
-        raise Refused("fit the simulator", "no runs given", "lab calibrate --sim runs/A runs/B")
+        example = Command("lab calibrate --sim runs/A runs/B")
+        raise Refused("fit the simulator", "no runs given", example)
     if not find_spec("scipy"):
         advice = paths.package_install_command("--group fit", "scipy")
         raise Refused("fit the simulator", "SciPy is not installed", advice)

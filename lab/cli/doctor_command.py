@@ -15,7 +15,7 @@ from lab.cli.help import register_command
 from lab.cli.output import JsonOption
 from lab.clusters.kind import doctor
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused, join_messages
 from lab.core.formatting import join_with_and
 from lab.live import command_log
 from lab.live.console import LabConsole, terminal
@@ -66,14 +66,15 @@ def doctor_command(as_json: JsonOption = False) -> None:
 def _command_log_finding() -> doctor.Diagnosis:
     """Return a finding that says where the logs of the lab's commands are."""
     failed_log = command_log.last_failed_command_log()
-    advice = f"last failed command: less {shlex.quote(str(failed_log))}" if failed_log else ""
+    command = Command(f"less {shlex.quote(str(failed_log))}")
+    advice = "last failed command: " + command if failed_log else ""
     location = f"output of all commands: {command_log.log_folder()}"
     return doctor.Diagnosis("logs", "ok", location, advice)
 
 
 def _print_finding(finding: doctor.Diagnosis, console: LabConsole) -> None:
     """Print a finding in three columns: its level, its subject, and the wrapped text."""
-    text = "\n".join(part for part in (finding.saw, finding.fix) if part)
+    text = join_messages("\n", filter(None, (finding.saw, finding.fix)))
     indent = LABEL_COLUMNS + SUBJECT_COLUMNS
     first_line, *further_lines = screen.wrap(text, hang=0, columns=console.columns - indent)
 
@@ -86,10 +87,8 @@ def _print_finding(finding: doctor.Diagnosis, console: LabConsole) -> None:
 
 def _print_conclusion(missing_subjects: list[str], console: LabConsole) -> None:
     if missing_subjects:
-        console.text(
-            f"This machine is not ready: fix {join_with_and(missing_subjects)} as shown above, "
-            "then run lab doctor again."
-        )
+        advice = f"fix {join_with_and(missing_subjects)} as shown above, then run "
+        console.text(f"This machine is not ready: {advice}" + Command("lab doctor") + " again.")
     else:
         console.line("This machine is ready.")
         console.next_steps(("lab up", "start the lab"))

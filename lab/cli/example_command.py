@@ -14,7 +14,7 @@ from lab.cli.help import flag, register_command
 from lab.cli.output import OpenBrowserOption, open_in_browser, path_option
 from lab.cli.serve_command import serve
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.live.console import LabConsole, terminal
 from lab.runner.folder import choose_folder, make_folder
 from lab.shippers.proof.stored import JudgedFix
@@ -71,7 +71,7 @@ def example(
     """
     if shippers and fix:
         cause = "--shippers and --fix are two examples"
-        raise Refused("copy the example", cause, "lab example --fix")
+        raise Refused("copy the example", cause, Command("lab example --fix"))
 
     console = terminal()
     if fix:

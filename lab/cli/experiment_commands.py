@@ -17,7 +17,7 @@ from lab.cli.help import LOADED_COMMANDS, help_epilog, register_command
 from lab.cli.options import ExperimentArgument, SetOption
 from lab.cli.output import JsonOption, print_notices
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.formatting import pluralize
 from lab.experiments.dump import (
     copy_with_overrides,
@@ -158,7 +158,7 @@ def new_command(
     print_notices(load_experiment(source, [f"name={experiment_name_for(file)}", *changes]))
 
     path = str(file) if file.is_absolute() else f"./{file}"
-    terminal().text(f"wrote {file}; run it with: lab run {shlex.quote(path)}")
+    terminal().text(f"wrote {file}; run it with: " + Command(f"lab run {shlex.quote(path)}"))
 
 
 @register_subcommand(

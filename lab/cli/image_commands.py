@@ -14,7 +14,7 @@ import typer
 from lab.cli.help import ABORT_EXIT_CODES, LOADED_COMMANDS, help_epilog, register_command
 from lab.clusters.kind import engine
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.consul import ConsulVersion
 from lab.experiments.runtime import DEFAULT_RUNTIME, Runtime, runtime_for
 from lab.experiments.shipper import DEFAULT_SHIPPER, Shipper
@@ -177,7 +177,8 @@ def push_command(registry: RegistryArgument) -> None:
 def list_command() -> None:
     """List all images, with their state and origin."""
     if engine.find_running_engine() is None:
-        raise Refused("list the images", "no container engine is running", "lab images ensure")
+        advice = Command("lab images ensure")
+        raise Refused("list the images", "no container engine is running", advice)
 
     rows = [("image", "exists", "source", "built from")]
     for image_state in state.image_states():

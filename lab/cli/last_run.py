@@ -8,7 +8,7 @@ from typing import NamedTuple
 from lab.backends.stored_result import StoredResult
 from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.core import paths
-from lab.core.errors import LabError, Refused
+from lab.core.errors import Command, LabError, Refused
 from lab.core.stored import find_stored
 from lab.live.console import terminal
 from lab.results.table import kind_of
@@ -46,7 +46,8 @@ def last_run_folder(kinds: Sequence[type[StoredResult]]) -> Path:
     finished = [result for result in readable if result.folder.absolute() not in active_folders]
     if not finished:
         cause = f"{DEFAULT_RUNS_FOLDER}/ has no finished run"
-        raise Refused("find the last run", cause, "name its folder, or copy one: lab example")
+        advice = "name its folder, or copy one: " + Command("lab example")
+        raise Refused("find the last run", cause, advice)
 
     folder = max(finished).folder
     terminal(on_stderr=True).line(f"last run: {folder}")

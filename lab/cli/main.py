@@ -6,7 +6,6 @@ other exception is a bug. Every call of `lab` imports this module, so it must st
 """
 
 import errno
-import shutil
 import signal
 import sys
 from pathlib import Path
@@ -17,9 +16,8 @@ import typer
 from lab import __version__
 from lab.cli import streams
 from lab.cli.help import help_epilog
-from lab.cli.on_demand import MODULE_BY_COMMAND, LazyCommandGroup
-from lab.core import invocation
-from lab.core.errors import Aborted, LabError, Refused
+from lab.cli.on_demand import LazyCommandGroup
+from lab.core.errors import Aborted, Command, LabError, Refused
 from lab.core.screen import COLUMNS
 from lab.live import command_log
 from lab.live.command_log import log
@@ -42,7 +40,8 @@ _DISK_FULL_CODES = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 NUMBA_MISSING_ERROR = Refused(
     "load the simulator",
     "Numba is not installed; it has no wheels for Intel Macs",
-    "use another machine for the simulator; runs on containers work without it: lab run cascade",
+    "use another machine for the simulator; runs on containers work without it: "
+    + Command("lab run cascade"),
 )
 
 app = typer.Typer(
@@ -70,10 +69,7 @@ def main() -> None:
     signal.signal(signal.SIGTERM, _raise_keyboard_interrupt)
     streams.install_tolerant_streams()
     log_file = command_log.open_log(sys.argv[1:])
-
-    program = invocation.program_to_type(sys.argv[0], shutil.which("lab"))
-    with invocation.started_as_program(program, MODULE_BY_COMMAND):
-        exit_code = _run_command(log_file)
+    exit_code = _run_command(log_file)
 
     if write_error := streams.stdout_error():
         cause = write_error.strerror or str(write_error)
@@ -115,7 +111,7 @@ def _report_error(error: LabError) -> int:
 
 
 def _report_interrupt() -> int:
-    advice = "lab status shows what is left"
+    advice = Command("lab status") + " shows what is left"
     return _report_error(Aborted("finish the command", "it was interrupted", advice))
 
 

@@ -5,7 +5,7 @@
 
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
 from lab.report.folder import read_and_judge
@@ -42,7 +42,7 @@ def read_conclusive_runs(folders: list[Path], console: LabConsole) -> dict[Path,
 
     if not runs:
         cause = "the verdict of every run is unknown or has a doubt"
-        raise Refused("use the runs", cause, "repeat the runs: lab run cascade")
+        raise Refused("use the runs", cause, "repeat the runs: " + Command("lab run cascade"))
     return runs
 
 

@@ -16,7 +16,7 @@ from lab.cli.completion import DEFAULT_RUNS_FOLDER
 from lab.cli.help import register_command, repeatable
 from lab.cli.last_run import active_run_folders
 from lab.cli.output import OpenBrowserOption, path_option
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.live.console import terminal
 from lab.report.folder import read_header
 from lab.results.live import ReplayRequest
@@ -78,7 +78,7 @@ def serve(
         replay = Path(os.path.normpath(replay.absolute()))
         runs = replay.parent
     elif runs != DEFAULT_RUNS_FOLDER and not runs.is_dir():
-        advice = "choose the folder with your runs: lab serve --runs runs"
+        advice = "choose the folder with your runs: " + Command("lab serve --runs runs")
         raise Refused(f"serve the runs in {runs}", "there is no such folder", advice)
     allowed_hosts = [_parse_host(host) for host in hosts or ()]
 
@@ -116,6 +116,6 @@ def _require_replayable(folder: Path) -> None:
 def _parse_host(host: str) -> str:
     name = host_name(host)
     if not name or "*" in host:
-        advice = "lab serve --allow-host lab.example.com"
+        advice = Command("lab serve --allow-host lab.example.com")
         raise Refused(f"allow the host {host!r}", "it is not a single host name", advice)
     return name

@@ -24,7 +24,7 @@ from lab.cli.options import (
     WorldOption,
 )
 from lab.cli.output import path_option, print_notices
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.formatting import pluralize
 from lab.experiments.load import read_source
 from lab.experiments.runbook_files import runbook_names
@@ -223,7 +223,7 @@ def _refuse_unsupported_sweep(
 
     if world == "sim" and _sets_seed(study):
         tried = "set the seed of simulated runs with --set or --vary"
-        advice = f"lab sweep {shlex.quote(study.plan.experiment)} --world sim --seed 1"
+        advice = Command(f"lab sweep {shlex.quote(study.plan.experiment)} --world sim --seed 1")
         raise Refused(tried, "each round has its own", advice)
 
     for experiment in study.experiments.values():

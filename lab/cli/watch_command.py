@@ -15,7 +15,7 @@ from lab.cli import completion
 from lab.cli.help import register_command
 from lab.cli.last_run import active_run_folders
 from lab.cli.time_option import time_option
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.stored import find_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE
 from lab.live import watch as view
@@ -118,5 +118,5 @@ def _active_or_latest_run() -> Path:
         else:
             return folder
 
-    advice = "lab run cascade, or lab watch RUN with the folder of a run"
+    advice = Command("lab run cascade") + ", or name the folder of a run"
     raise Refused("watch a run", "no run is active, and there is none in runs/", advice)

@@ -5,15 +5,68 @@ LabError        any failure that the lab expects                   exit 4
 |- Unavailable  retry later: a service does not answer             exit 4
 |- Aborted      run again: the run ended before it had a verdict   exit 4
 `- NotHealed    do not reuse the cluster: a fault is still active  exit 5
+
+Advice marks each shell command in it with `Command`, so that a terminal can print the command in a
+form that the user can paste.
 """
 
+from collections.abc import Callable, Iterable
 from typing import ClassVar
+
+
+class Message(str):
+    """Holds a text and the shell commands in it. `+` keeps the commands; an f-string does not."""
+
+    __slots__ = ("commands",)
+    commands: tuple[str, ...]
+
+    def __add__(self, other: str) -> "Message":
+        return join_messages("", (self, other))
+
+    def __radd__(self, other: str) -> "Message":
+        return join_messages("", (other, self))
+
+
+class Command(Message):
+    """Marks a shell command, as in `"start over: " + Command("lab down && lab up")`."""
+
+    __slots__ = ()
+
+    def __init__(self, text: str) -> None:
+        self.commands = (str(text),)
+
+
+def commands_in(text: str) -> tuple[str, ...]:
+    """Return the commands that are marked in a text."""
+    return text.commands if isinstance(text, Message) else ()
+
+
+def join_messages(separator: str, texts: Iterable[str]) -> Message:
+    """Join texts like `str.join`, and keep their commands."""
+    parts = list(texts)
+    message = Message(separator.join(parts))
+    message.commands = tuple(command for part in parts for command in commands_in(part))
+    return message
+
+
+def edit_message(edit: Callable[[str], str], text: str) -> Message:
+    """Apply an edit, such as the hiding of secrets, to a text and to the commands in it."""
+    message = Message(edit(text))
+    message.commands = tuple(map(edit, commands_in(text)))
+    return message
+
+
+START_OVER = Command("lab down && lab up")
+HEAL_ADVICE = Command("lab heal") + "; if that fails too: " + START_OVER
+CHECK_STATUS_ADVICE = Command("lab status") + "; then run again"
+CHECK_MACHINE_ADVICE = Command("lab doctor") + "; then run again"
 
 
 class LabError(Exception):
     """Reports what failed, why, and what to try.
 
-    For example, `LabError("reach worker9", "there is no such node", "lab status")` prints:
+    For example, `LabError("reach worker9", "there is no such node", Command("lab status"))`
+    prints:
 
         could not reach worker9
           cause: there is no such node
@@ -38,13 +91,17 @@ class LabError(Exception):
         """Return the first line of the message, which says what failed."""
         return f"could not {self.tried}"
 
-    def __str__(self) -> str:
+    @property
+    def message(self) -> Message:
         lines = [self.failure]
         if self.cause:
             lines.append(f"  cause: {self.cause}")
         if self.next_step:
-            lines.append(f"  try: {self.next_step}")
-        return "\n".join(lines)
+            lines.append("  try: " + self.next_step)
+        return join_messages("\n", lines)
+
+    def __str__(self) -> str:
+        return str(self.message)
 
 
 class Refused(LabError):

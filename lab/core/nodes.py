@@ -21,7 +21,7 @@ from lab.agent.machine import MachineCpu
 from lab.agent.nodes import KUBELET, PODS, PODS_SLICE, RUNTIME, CpuCounters, CpuSettings, CpuStalls
 from lab.agent.priority import DEFAULT_WEIGHT
 from lab.agent.protocol import COMMAND_KEY, REPLY_TIMEOUT_S, Request, Transport, send
-from lab.core.errors import LabError, NotHealed, Refused, Unavailable
+from lab.core.errors import HEAL_ADVICE, Command, LabError, NotHealed, Refused, Unavailable
 
 # Other packages import these names of `lab.agent` from here.
 __all__ = [
@@ -140,7 +140,8 @@ class Nodes:
 
         missing = [node for node in nodes if node not in ids]
         if missing:
-            raise Unavailable(f"reach {', '.join(missing)}", "there is no such node", "lab status")
+            advice = Command("lab status")
+            raise Unavailable(f"reach {', '.join(missing)}", "there is no such node", advice)
         return [ids[node] for node in nodes]
 
     # Programs and files
@@ -419,7 +420,7 @@ class Nodes:
         """
         still_active = self.send(Handlers.undo_all)
         if still_active:
-            advice = "lab heal; if that fails too: lab down && lab up"
+            advice = HEAL_ADVICE
             raise NotHealed(f"undo {', '.join(still_active)}", "the nodes do not answer", advice)
 
 

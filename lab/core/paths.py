@@ -13,6 +13,8 @@ from importlib.metadata import distribution
 from importlib.util import find_spec
 from pathlib import Path
 
+from lab.core.errors import Command
+
 STATE = Path("/var/tmp/cascade-lab")
 """The state folder is fixed, because a machine has only one lab. It is in /var/tmp, which survives
 a reboot as open faults do."""
@@ -88,16 +90,16 @@ def package_install_command(uv_option: str, package: str) -> str:
     """
     is_checkout = not PACKAGED_PROJECT_DIR.is_dir()
     if is_checkout:
-        return f"cd {project()} && scripts/bootstrap {cache()} --inexact {uv_option}"
+        return Command(f"cd {project()} && scripts/bootstrap {cache()} --inexact {uv_option}")
 
     # A package that pip adds to a uv tool is lost, because `uv tool install` recreates the tool.
     is_uv_tool = (Path(sys.prefix) / "uv-receipt.toml").exists()
     if is_uv_tool:
-        return f"uv tool install --with {package} {_installation_source()}"
+        return Command(f"uv tool install --with {package} {_installation_source()}")
 
     if find_spec("pip"):
-        return f"{sys.executable} -m pip install {package}"
-    return f"uv pip install --python {sys.executable} {package}"
+        return Command(f"{sys.executable} -m pip install {package}")
+    return Command(f"uv pip install --python {sys.executable} {package}")
 
 
 def _installation_source() -> str:

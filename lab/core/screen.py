@@ -1,16 +1,16 @@
 """Lays out text for a terminal: wrapped paragraphs, tables and suggested commands.
 
 Each command of the lab ends with one screen of at most `LINES` lines and `COLUMNS` columns. The
-functions here return lines and print nothing. Messages often suggest a shell command, so wrapping
-looks for commands and breaks them only in a way that still lets the user paste them.
+functions here return lines and print nothing. A shell command is broken only in a way that still
+lets the user paste it.
 """
 
-import re
 import textwrap
 from collections.abc import Sequence
 from itertools import zip_longest
 
-from lab.core.invocation import with_program
+from lab.core.errors import commands_in
+from lab.core.invocation import SHELL_WORD, with_program
 
 # The size of a screen is chosen so that a result fits into a laptop's terminal without scrolling.
 COLUMNS = 100
@@ -21,75 +21,46 @@ COMMAND_COLUMNS = 48
 
 _CELL_GAP = "  "
 
-_PROGRAMS = (
-    "lab make git helm helmfile kustomize kubectl kind docker sudo systemctl apt-get pip uv export "
-    "unset cp rm less iconv expand ss lsof brew colima powerprofilesctl echo"
-)
-"""The commands in the lab's messages begin with one of these words."""
-_LAB_BY_PATH = r"\S*/lab|'[^']*/lab'"
-_TRAILING_COMMAND = re.compile(
-    r"(?:^|(?<=[:;,] ))"  # A command begins a line or a clause,
-    rf"(?:{_LAB_BY_PATH}|{_PROGRAMS.replace(' ', '|')})"  # with the name of a program.
-    r"(?!.*(?:[;,.] | the | an? ))"  # Punctuation or an article would make it a sentence.
-    r" .*$"
-)
-_CLAUSE_END = re.compile(r"(?<=[;,.]) ")
-_SHELL_WORD = re.compile(r"""(?:'[^']*'|"[^"]*"|\S)+""")
+_UNBREAKABLE_SPACE = "\0"
+"""This stands for the spaces of a command while a text is wrapped, so that it counts as a word."""
 
 
 def wrap(text: str, hang: int = 2, columns: int = COLUMNS) -> list[str]:
-    """Break each line of `text` at spaces. Words stay whole, and commands can still be pasted.
+    """Break each line of `text` at spaces. Words stay whole, and a `Command` can still be pasted.
 
     A continuation is indented by `hang` more spaces than its line.
     """
+    # The longest goes first, because a command may contain another one.
+    for command in sorted(commands_in(text), key=len, reverse=True):
+        text = text.replace(command, with_program(command).replace(" ", _UNBREAKABLE_SPACE))
+
     lines = []
-    for line in with_program(text).split("\n"):
-        lines += _wrap_line(line, hang, columns)
+    for paragraph in text.split("\n"):
+        for line in _wrap_words(paragraph, hang, columns):
+            spaced = line.replace(_UNBREAKABLE_SPACE, " ")
+            if _UNBREAKABLE_SPACE in line and len(line) > columns:
+                lines += wrap_command(spaced.lstrip(" "), _indent_of(line), columns)
+            else:
+                lines.append(spaced)
     return lines
 
 
-def _wrap_line(line: str, hang: int, columns: int) -> list[str]:
+def _wrap_words(line: str, hang: int, columns: int) -> list[str]:
     if len(line) <= columns:
         return [line]
 
-    text = line.lstrip(" ")
-    indent = " " * (len(line) - len(text))
-    hanging_indent = indent + " " * hang
-
-    # A command in the middle of the text must end a line too, so the text is split after it.
-    for clause_end in _CLAUSE_END.finditer(text):
-        before = text[: clause_end.start()]
-        after = text[clause_end.end() :]
-        if _TRAILING_COMMAND.search(before):
-            up_to_command = _wrap_line(indent + before, hang, columns)
-            return up_to_command + _wrap_line(hanging_indent + after, 0, columns)
-
-    match = _TRAILING_COMMAND.search(text)
-    if match is None:
-        return _wrap_prose(text, indent, hanging_indent, columns)
-
-    command = match[0]
-    lines = _wrap_prose(text[: match.start()].rstrip(), indent, hanging_indent, columns)
-    if not lines:
-        return wrap_command(command, indent, columns)
-
-    with_command = f"{lines[-1]} {command}"
-    if len(with_command) <= columns:
-        return [*lines[:-1], with_command]
-
-    command_indent = hanging_indent if hang else f"{indent}  "
-    return lines + wrap_command(command, command_indent, columns)
-
-
-def _wrap_prose(text: str, indent: str, hanging_indent: str, columns: int) -> list[str]:
     return textwrap.wrap(
-        text,
+        line.lstrip(" "),
         columns,
-        initial_indent=indent,
-        subsequent_indent=hanging_indent,
+        initial_indent=_indent_of(line),
+        subsequent_indent=_indent_of(line) + " " * hang,
         break_long_words=False,
         break_on_hyphens=False,
     )
+
+
+def _indent_of(line: str) -> str:
+    return line.removesuffix(line.lstrip(" "))
 
 
 def wrap_command(command: str, indent: str = "", columns: int = COLUMNS) -> list[str]:
@@ -113,7 +84,7 @@ def wrap_command(command: str, indent: str = "", columns: int = COLUMNS) -> list
 def _unbreakable_parts(command: str) -> list[str]:
     """Split a command into words, and join each option to its value: ["lab", "run", "--out x"]."""
     parts: list[str] = []
-    for word in _SHELL_WORD.findall(command):
+    for word in SHELL_WORD.findall(command):
         previous = parts[-1] if parts else ""
         follows_bare_option = previous.startswith("-") and " " not in previous
         if follows_bare_option and not word.startswith("-"):

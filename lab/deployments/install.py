@@ -13,7 +13,7 @@ from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.backends.kind import host_paths, installation
 from lab.backends.kind.installation import wait_for_no_problem
 from lab.clusters.kind.cluster import KindCluster
-from lab.core.errors import LabError, Refused, TimedOut, Unavailable
+from lab.core.errors import Command, LabError, Refused, TimedOut, Unavailable
 from lab.core.progress import Progress
 from lab.deployments.deployment import Deployment
 from lab.deployments.destinations.http_servers.installer import HttpInstaller
@@ -221,7 +221,7 @@ def _creation_error(deployment: Deployment, item: Object, error: Unavailable) ->
     return error_type(
         f"create the {ObjectName.of(item)}",
         f"the API server answers {answer}",
-        "check it with: kubectl apply --dry-run=server",
+        "check it with: " + Command("kubectl apply --dry-run=server"),
     )
 
 

@@ -8,6 +8,7 @@ the draft until it can run in the lab. This file calls them in order. None of th
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
+from functools import partial
 from typing import TypeVar
 
 from lab.adapters import shell
@@ -18,7 +19,7 @@ from lab.core.credentials import (
     passwords_in_assignments,
     without_login,
 )
-from lab.core.errors import Refused
+from lab.core.errors import Refused, edit_message
 from lab.core.redaction import redact
 from lab.deployments.deployment import (
     OTHER_PROGRAM,
@@ -127,7 +128,8 @@ def adapt_draft(
     except Refused as error:
         explained = _with_typo_hints(draft, error)
         parts = (explained.tried, explained.cause, explained.next_step)
-        raise Refused(*(redact(part, draft.secrets) for part in parts)) from None
+        hide = partial(redact, secrets=draft.secrets)
+        raise Refused(*(edit_message(hide, part) for part in parts)) from None
 
 
 def _with_typo_hints(draft: Draft, error: Refused) -> Refused:
@@ -140,7 +142,7 @@ def _with_typo_hints(draft: Draft, error: Refused) -> Refused:
     cause = "; ".join([error.cause, *hints[:3]])
     advice = (
         "if the values should set another output, correct the key in the values; "
-        f"otherwise, {error.next_step}"
+        "otherwise, " + error.next_step
     )
     return Refused(error.tried, cause, advice)
 

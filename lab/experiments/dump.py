@@ -16,7 +16,7 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.comments import CommentedMap
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.paths import project
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import SCHEMA_PATH, ExperimentSource, read_source, validate_experiment
@@ -97,7 +97,7 @@ def experiment_name_for(target: Path) -> str:
         f"write the experiment {target}",
         "an experiment is named after its file; "
         "the name must begin with a letter a to z and have at most 41 characters",
-        f"lab experiments new {valid_path}",
+        Command(f"lab experiments new {valid_path}"),
     )
 
 

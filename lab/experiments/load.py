@@ -17,7 +17,7 @@ from pydantic import ValidationError
 from ruamel.yaml.comments import CommentedMap
 
 from lab.core.credentials import passwords_in_assignments
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.paths import expand_user
 from lab.core.redaction import redact_url_passwords
 from lab.experiments.coerce import coerce_to_field_types
@@ -125,7 +125,7 @@ def validate_experiment(
         raise Refused(
             f"use the experiment {name}",
             PROBLEM_SEPARATOR.join(problems),
-            "correct the fields; for an example: lab experiments show cascade",
+            "correct the fields; for an example: " + Command("lab experiments show cascade"),
         ) from error
 
 
@@ -194,7 +194,7 @@ def read_source(name_or_path: str) -> ExperimentSource:
         return ExperimentSource("from standard input", text)
 
     if not name_or_path.strip():
-        raise Refused("find the experiment", "its name is empty", "lab experiments list")
+        raise Refused("find the experiment", "its name is empty", Command("lab experiments list"))
 
     return _read_file(name_or_path)
 
@@ -219,7 +219,7 @@ def _read_file(name: str) -> ExperimentSource:
 def _suggest_files(folder: Path) -> str:
     files = [str(folder / name) for name in _experiment_file_names(folder)]
     if not files:
-        return "lab experiments new mine.yaml writes one"
+        return Command("lab experiments new mine.yaml") + " writes one"
 
     if len(files) > SUGGESTED_FILES_MAX:
         files = [*files[:SUGGESTED_FILES_MAX], "..."]

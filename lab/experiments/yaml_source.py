@@ -20,10 +20,10 @@ from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.events import AliasEvent, CollectionEndEvent, CollectionStartEvent, ScalarEvent
 from ruamel.yaml.resolver import VersionedResolver
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.text import decode_unicode
 
-EXAMPLE_HINT = "for an example: lab experiments show cascade"
+EXAMPLE_HINT = "for an example: " + Command("lab experiments show cascade")
 
 PARSER_ERRORS = (YAMLError, ValueError, TypeError, LookupError, AttributeError, RuntimeError)
 """ruamel.yaml raises these for invalid YAML, some of them because of its own bugs."""
@@ -80,10 +80,11 @@ def decode_text(raw: bytes, what: str) -> str:
         Refused: the file is too large, or is not Unicode text.
     """
     if len(raw) > FILE_BYTES_MAX:
-        advice = f"check that it is the right file; {EXAMPLE_HINT}"
+        advice = "check that it is the right file; " + EXAMPLE_HINT
         raise Refused(what, f"it has more than {FILE_BYTES_MAX:,} bytes", advice)
 
-    advice = "save it as UTF-8, or convert it: iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml"
+    command = Command("iconv -f WINDOWS-1252 -t UTF-8 OLD.yaml > NEW.yaml")
+    advice = "save it as UTF-8, or convert it: " + command
     text = decode_unicode(raw, what, advice)
     text = text.replace("\N{NO-BREAK SPACE}", " ")
 
@@ -213,7 +214,7 @@ def _guess_mistake(line: str, column: int, parser_message: str) -> _Mistake:
     if "\t" in indentation:
         return _Mistake(
             "the line is indented with a tab, and YAML allows only spaces",
-            "replace each tab by two spaces: expand -t 2 OLD.yaml > NEW.yaml",
+            "replace each tab by two spaces: " + Command("expand -t 2 OLD.yaml > NEW.yaml"),
         )
 
     field = _UNQUOTED_FIELD.match(line)

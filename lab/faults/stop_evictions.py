@@ -7,7 +7,7 @@ restarts that program without the controller that evicts pods.
 from typing import Literal
 
 from lab.core.cluster import Cluster
-from lab.core.errors import Unavailable
+from lab.core.errors import Command, Unavailable
 from lab.faults.operator_action import Baseline, OperatorAction, Targets
 
 CONTROLLER_MANAGER = "kube-controller-manager"
@@ -29,7 +29,7 @@ class StopEvictions(OperatorAction):
         manifest = _read_manifest(targets.cluster)
         if ALL_CONTROLLERS not in manifest or WITHOUT_EVICTIONS in manifest:
             cause = f"{MANIFEST} does not enable all controllers"
-            raise Unavailable("stop the evictions", cause, "lab down, then run again")
+            raise Unavailable("stop the evictions", cause, Command("lab down") + ", then run again")
         return {"manifest": manifest}
 
     def apply(self, targets: Targets, baseline: Baseline) -> None:

@@ -5,7 +5,7 @@ The live views and the metrics use this. Each call reads only what was appended 
 
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, Event
 from lab.history.reader import parse_event, refuse_too_large, unreadable_history_error
@@ -34,7 +34,7 @@ class HistoryTail:
         path = run / HISTORY_FILE
         try:
             if find_stored(path) is None:
-                advice = "name the folder of a run: lab watch runs/RUN"
+                advice = "name the folder of a run: " + Command("lab watch runs/RUN")
                 raise Refused(f"watch the run {run}", f"it has no {HISTORY_FILE}", advice)
             refuse_too_large(path)
         except OSError as error:

@@ -12,7 +12,7 @@ from typing import Literal
 from lab.adapters import registry as registries
 from lab.adapters.engine_address import address
 from lab.adapters.engine_products import EngineProduct, find_product
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import Command, Refused, Unavailable
 from lab.core.progress import Progress
 from lab.images import golang, pull, state, target
 from lab.images.build import build_all, build_missing, default_parts
@@ -158,13 +158,13 @@ def pull_advice(refusal: str, product: EngineProduct) -> str:
     else:
         remedy = f"check the network. If it needs a proxy, set that in {product.proxy_settings}"
 
-    use_mirror = f"name a mirror: export {REGISTRY_VARIABLE}=HOST:PORT"
-    return f"{remedy}, and restart {product.name}; or {use_mirror}"
+    use_mirror = "name a mirror: " + Command(f"export {REGISTRY_VARIABLE}=HOST:PORT")
+    return f"{remedy}, and restart {product.name}; or " + use_mirror
 
 
 def _with_offer_to_build(advice: str) -> str:
     if target.can_build_base_images():
-        return f"{advice}; or build the images: lab images build"
+        return advice + "; or build the images: " + Command("lab images build")
     return advice
 
 

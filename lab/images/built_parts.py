@@ -11,7 +11,7 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.paths import cache
 from lab.experiments.runtime import DOCKERD, DOCKERD_FLUENTD
 from lab.images import containers, golang, jars, linked, node_scripts, nodes, programs, versions
@@ -175,7 +175,7 @@ def _dockerd_node_part() -> Part:
         raise Refused(
             f"make {image_of_part(DOCKERD.part).tag}",
             f"it is made from {app_node_tag}, which is not here",
-            "lab images ensure",
+            Command("lab images ensure"),
         )
 
     return _image_part(

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from lab.adapters import shell
-from lab.core.errors import LabError, Unavailable
+from lab.core.errors import Command, LabError, Unavailable
 from lab.core.paths import cache
 from lab.core.progress import Progress
 from lab.images import slim, target, wheel
@@ -114,7 +114,7 @@ def module_folder(context: BuildContext, module: str, pins_folder: Path | None =
 
     folder = re.search(r'"Dir": "(.*)"', output)
     if not folder:
-        raise LabError(f"find the files of {module}", output, "lab images build --clean")
+        raise LabError(f"find the files of {module}", output, Command("lab images build --clean"))
     return Path(folder[1])
 
 

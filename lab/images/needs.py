@@ -7,7 +7,7 @@ starts the engine itself.
 import shutil
 from typing import Literal
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.paths import cache
 
 GIB = 2**30
@@ -47,5 +47,5 @@ def require_disk_space(way: ImageSource, missing: float) -> None:
     )
     advice = "free disk space, or set CASCADE_LAB_CACHE to a folder on a larger disk"
     if way != "pull":
-        advice += ", or pull them: lab images pull"
+        advice += ", or pull them: " + Command("lab images pull")
     raise Refused(f"{way} the images", cause, advice)

@@ -18,7 +18,7 @@ from threading import Event
 
 from lab.adapters import packages, shell
 from lab.core.clock import Clock
-from lab.core.errors import Aborted, Refused
+from lab.core.errors import Aborted, Command, Refused
 from lab.core.files import write_atomically
 from lab.core.paths import cache
 from lab.core.progress import Progress
@@ -129,7 +129,8 @@ def _prepare_host(parts: Sequence[Part], progress: Progress) -> None:
         raise target.CannotBuildHere(
             "build the images",
             "debootstrap, which makes their base, needs root",
-            "run the lab as root, or pull them from a mirror: lab images pull --registry HOST:PORT",
+            "run the lab as root, or pull them from a mirror: "
+            + Command("lab images pull --registry HOST:PORT"),
         )
 
     packages.install_missing(tools, progress)

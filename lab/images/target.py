@@ -10,7 +10,7 @@ import platform
 import sys
 
 from lab.adapters import shell
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 
 _GO_ARCHITECTURES = {"x86_64": "amd64", "aarch64": "arm64"}
 
@@ -56,5 +56,7 @@ def require_same_platform() -> None:
         f"build Debian and Kubernetes for linux/{engine_architecture()}",
         f"this machine is {sys.platform}/{HOST_ARCH}, "
         "so their images must come from a container registry",
-        "lab images pull, or with a mirror: lab images pull --registry HOST:PORT",
+        Command("lab images pull")
+        + ", or with a mirror: "
+        + Command("lab images pull --registry HOST:PORT"),
     )

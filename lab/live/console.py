@@ -18,7 +18,7 @@ from rich.text import Text
 from lab.adapters.clock import SystemClock
 from lab.core import screen
 from lab.core.clock import Clock
-from lab.core.errors import LabError
+from lab.core.errors import LabError, edit_message
 from lab.live.command_log import log
 from lab.live.printable import escape_control_characters, with_plain_spaces
 from lab.live.steps import ConsoleStep, Spinners, StepResult, format_status_line
@@ -70,8 +70,9 @@ class LabConsole:
 
     def text(self, *texts: str, hang: int = 2) -> None:
         """Wrap and print each text. Continuation lines are indented by `hang` spaces."""
-        for text in map(escape_control_characters, texts):
-            self.line(*screen.wrap(text, hang, self.columns))
+        for text in texts:
+            escaped = edit_message(escape_control_characters, text)
+            self.line(*screen.wrap(escaped, hang, self.columns))
 
     def details(self, *texts: str) -> None:
         if self.verbose:
@@ -98,7 +99,7 @@ class LabConsole:
         self.text(*getattr(error, "__notes__", ()))
         log.error("error: %s", error)
 
-        message = escape_control_characters(f"error: {error}")
+        message = edit_message(escape_control_characters, "error: " + error.message)
         lines = screen.wrap(message, hang=4, columns=self.columns)
         styled = Text(with_plain_spaces("\n".join(lines)))
         styled.stylize("bold red", 0, len("error:"))

@@ -15,6 +15,7 @@ from rich.console import Console
 from lab.checkers.judge import check_all_links
 from lab.checkers.run_times import RunTimes
 from lab.core.clock import Clock
+from lab.core.errors import Command
 from lab.history.history import Event, History
 from lab.history.tail import HistoryTail
 from lab.live.keys import KeyHandler
@@ -55,12 +56,13 @@ def follow_run(
                 return _describe_killed_run(tracker.state)
             if user_quit.wait(HISTORY_POLL_INTERVAL_S):
                 command = f"lab watch {quote(str(run))}"
-                return f"stopped watching; the run continues. To watch again: {command}"
+                return "stopped watching; the run continues. To watch again: " + Command(command)
 
 
 def _describe_killed_run(state: RunState) -> str:
     end_s = state.at_s - state.origin_s  # counted from the start of the steady phase
-    return f"the run was killed: its history ends at {end_s:.0f} s; heal its faults with: lab heal"
+    advice = "heal its faults with: " + Command("lab heal")
+    return f"the run was killed: its history ends at {end_s:.0f} s; " + advice
 
 
 def replay_run(run: Path, console: Console, clock: Clock, speed: float) -> str:

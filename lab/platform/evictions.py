@@ -19,7 +19,7 @@ from ruamel.yaml import YAML
 
 from lab.adapters.kube import Kube
 from lab.adapters.scoped_kube import quantity_to_float
-from lab.core.errors import Aborted, Refused
+from lab.core.errors import Aborted, Command, Refused
 from lab.core.progress import Progress
 from lab.experiments.experiment import Experiment
 from lab.faults.stop_evictions import CONTROLLER_MANAGER, controller_manager_commands
@@ -98,7 +98,7 @@ def read_kubernetes_settings(cluster: PlatformCluster, experiment: Experiment) -
     Raises:
         Aborted: the cluster does not have the experiment's settings.
     """
-    advice = "lab down, then run again"
+    advice = Command("lab down") + ", then run again"
     running = _running_eviction_flags(cluster)
     if running != [_wanted_flags(experiment)]:
         cause = _describe_running_flags(running)

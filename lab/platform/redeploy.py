@@ -19,7 +19,7 @@ from pydantic import SecretStr
 
 from lab.adapters.kube import DEPLOYMENTS, PODS, Kube, Object, label_selector
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError, Unavailable
+from lab.core.errors import Aborted, Command, LabError, Unavailable
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 from lab.platform.kube_status import is_terminating, uid_of
@@ -62,7 +62,7 @@ class RollingRedeployment:
 
             if not self._cluster.nodes.signal([self._cluster.core], SERVER_PROGRAM, signal.SIGTERM):
                 cause = "no server process found"
-                raise LabError("restart the Consul servers", cause, "lab status")
+                raise LabError("restart the Consul servers", cause, Command("lab status"))
 
             limits = {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}
             strategy = {"type": "RollingUpdate", "rollingUpdate": limits}
@@ -103,7 +103,7 @@ class RollingRedeployment:
             waited_s = clock.now_s() - began_s
             if waited_s >= KEY_FILE_TIMEOUT_S:
                 cause = f"{updated} of {len(files)} have it after {KEY_FILE_TIMEOUT_S:g} s"
-                raise Aborted("give the Consul servers their new key", cause, "lab status")
+                raise Aborted("give the Consul servers their new key", cause, Command("lab status"))
 
             # A new annotation makes the kubelet update the pod's files. One attempt may not do,
             # because a kubelet that sees the pod's change before the Secret's writes the old file.

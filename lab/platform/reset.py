@@ -15,7 +15,7 @@ from functools import partial
 from tenacity import retry, retry_if_exception_type, stop_after_attempt
 
 from lab.adapters.kube import NAMESPACE, Kube, Object, label_selector
-from lab.core.errors import Aborted, LabError, TimedOut, Unavailable
+from lab.core.errors import START_OVER, Aborted, LabError, TimedOut, Unavailable
 from lab.core.formatting import pluralize
 from lab.core.polling import poll
 from lab.core.progress import Progress
@@ -289,7 +289,7 @@ class _Reset:
         self._wait(title, describe_difference)
         if stale_members:
             cause = f"it remembers {', '.join(stale_members)}"
-            advice = "run again; if that fails too: lab down && lab up"
+            advice = "run again; if that fails too: " + START_OVER
             raise StaleGossipMembers(f"form {title}", cause, advice)
 
     def _await_idle_pool(self, pods: int) -> None:

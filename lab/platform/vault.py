@@ -11,7 +11,7 @@ from lab.adapters.secrets import VaultKeys
 from lab.adapters.vault import VaultClient
 from lab.core.clock import Clock
 from lab.core.endpoints import Endpoints
-from lab.core.errors import Refused
+from lab.core.errors import START_OVER, Refused
 from lab.core.progress import Progress
 from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS, Storage
 from lab.platform.wait import wait_until
@@ -82,5 +82,5 @@ def _load_or_create_keys(instances: Sequence[VaultClient], keys_file: Path) -> V
     keys = VaultKeys.load(keys_file)
     if keys is None:
         cause = f"it is initialised, but its keys are not in {keys_file}"
-        raise Refused("unseal Vault", cause, "lab down && lab up")
+        raise Refused("unseal Vault", cause, START_OVER)
     return keys

@@ -7,7 +7,7 @@ something is missing, and None once nothing is.
 from collections.abc import Callable
 
 from lab.core.clock import Clock
-from lab.core.errors import LabError, Refused, TimedOut
+from lab.core.errors import START_OVER, Command, LabError, Refused, TimedOut
 from lab.core.progress import Progress
 
 POLL_S = 0.5
@@ -33,7 +33,7 @@ def wait_until(
         while missing := _run_check(check):
             step.set_detail(missing)
             if clock.now_s() >= deadline_s:
-                advice = "lab status; to start over: lab down && lab up"
+                advice = Command("lab status") + "; to start over: " + START_OVER
                 raise TimedOut(f"after {allowed_s:.0f} s waiting for {title}", missing, advice)
             clock.sleep(POLL_S)
         step.set_detail("")

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from lab.backends.judging import JudgedRun
 from lab.backends.stored_result import StoredResult
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.stored import find_stored
 from lab.shippers.proof.stored import JudgedFix
 from lab.shippers.scorecard.stored import JudgedShipperTest
@@ -73,7 +73,8 @@ def open_pair(first: Path, second: Path) -> tuple[StoredResult, StoredResult]:
 def _refuse_study(folder: Path) -> None:
     if study := find_study(folder):
         cause = f"it holds a whole {study.kind}"
-        raise Refused(f"read {folder} as one run", cause, f"lab report {quote(str(folder))}")
+        advice = Command(f"lab report {quote(str(folder))}")
+        raise Refused(f"read {folder} as one run", cause, advice)
 
 
 def _not_a_run(folder: Path) -> Refused:

@@ -21,7 +21,7 @@ from typing import Literal, TypedDict
 from uuid import uuid4
 
 from lab.core.clock import Clock
-from lab.core.errors import Aborted, LabError, Refused, Unavailable
+from lab.core.errors import Aborted, Command, LabError, Refused, Unavailable
 from lab.core.files import write_atomically
 from lab.core.paths import LOCK
 from lab.core.polling import poll
@@ -134,7 +134,7 @@ def send_command(command: OperatorCommand, state_folder: Path, clock: Clock) -> 
         reply = _await_reply(request_file.with_suffix(".reply"), clock)
     except OSError as error:
         cause = "the run did not answer" if folder.is_dir() else "the run has ended"
-        raise Unavailable(what, cause, "lab watch") from error
+        raise Unavailable(what, cause, Command("lab watch")) from error
     finally:
         request_file.unlink(missing_ok=True)  # Withdraw a request that was not claimed.
 
@@ -162,11 +162,12 @@ def find_held_run(state_folder: Path) -> Path:
     """Return the folder of this user's held run, or raise `Refused` if there is none."""
     run_folder = active_run_folder(state_folder / LOCK.name)
     if run_folder is None:
-        raise Refused("act in a run", "no run is active", "lab run rehearsal --hold")
+        raise Refused("act in a run", "no run is active", Command("lab run rehearsal --hold"))
 
     control_folder = state_folder / CONTROL_FOLDER_NAME
     if not control_folder.is_dir():
-        raise Refused("act in a run", "the active run is not held", "lab run rehearsal --hold")
+        advice = Command("lab run rehearsal --hold")
+        raise Refused("act in a run", "the active run is not held", advice)
 
     try:
         next(control_folder.iterdir(), None)  # Only the folder's owner may list it.

@@ -15,7 +15,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, cast
 
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError, NotHealed
+from lab.core.errors import HEAL_ADVICE, Aborted, LabError, NotHealed
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.polling import poll
@@ -221,4 +221,4 @@ def not_healed_error(failed: list[HealFailure]) -> NotHealed:
     """Return one error that names all faults that are not healed."""
     names = ", ".join(failure.entry.fault for failure in failed)
     causes = "; ".join(failure.why for failure in failed)
-    return NotHealed(f"heal {names}", causes, "lab heal; if that fails too: lab down && lab up")
+    return NotHealed(f"heal {names}", causes, HEAL_ADVICE)

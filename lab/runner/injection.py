@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError
+from lab.core.errors import CHECK_MACHINE_ADVICE, Aborted, LabError
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.polling import poll
 from lab.faults.fault import Action, Fault
@@ -87,7 +87,7 @@ class Injection:
             raise Aborted(
                 f"register the undo commands of {fault.name} with the node agent",
                 f"{error.tried}: {error.cause}; nothing was injected",
-                "lab doctor; then run again",
+                CHECK_MACHINE_ADVICE,
             ) from error
 
     def apply(self) -> None:
@@ -110,7 +110,7 @@ class Injection:
         if problem:
             what = f"inject {self.action.name} on {self.action.target}"
             cause = f"the fault was applied but is not active: {problem}"
-            raise Aborted(what, cause, "lab doctor; then run again")
+            raise Aborted(what, cause, CHECK_MACHINE_ADVICE)
 
     def _why_not_active(self) -> str | None:
         # An error does not end the wait, because the fault itself may cause it.

@@ -14,7 +14,7 @@ from typing import Literal, TypeVar
 
 from lab.core.clock import Clock
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError, NotHealed
+from lab.core.errors import CHECK_MACHINE_ADVICE, Aborted, LabError, NotHealed
 from lab.core.ledger import Ledger
 from lab.core.paths import FAULT_LEDGER_FILE, LOCK
 from lab.core.progress import Progress
@@ -253,7 +253,7 @@ def _as_lab_error(error: BaseException) -> LabError:
         return error
     elif isinstance(error, Exception):
         cause = f"{type(error).__name__}: {error}"
-        aborted = Aborted("finish the run", cause, "lab doctor; then run again")
+        aborted = Aborted("finish the run", cause, CHECK_MACHINE_ADVICE)
     else:
         source = str(error) if isinstance(error, Interrupted) else type(error).__name__
         cause = f"interrupted by {source}{_ALL_HEALED}"

@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from lab.core.clock import Clock
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 
 _HOLDER_BYTES_MAX = 1000
 
@@ -70,8 +70,10 @@ def _secure_folder(folder: Path) -> None:
         raise Refused(
             f"use the folder {folder}",
             f"it belongs to the user with the id {status.st_uid}",
-            f"run the lab as that user: sudo -u '#{status.st_uid}' lab ...; "
-            f"or, if that user does not use it: sudo rm -r {folder}",
+            "run the lab as that user: "
+            + Command(f"sudo -u '#{status.st_uid}' lab ...")
+            + "; or, if that user does not use it: "
+            + Command(f"sudo rm -r {folder}"),
         )
     if not stat.S_ISDIR(status.st_mode):
         raise Refused(f"use the folder {folder}", "it is a symbolic link or a file", f"rm {folder}")

@@ -13,7 +13,7 @@ from itertools import cycle
 
 from lab.checkers.run_times import WARM_UP_S_MAX
 from lab.core.cluster import Cluster, Producers
-from lab.core.errors import Aborted, LabError
+from lab.core.errors import CHECK_MACHINE_ADVICE, Aborted, LabError
 from lab.core.ledger import LedgerEntry
 from lab.core.polling import poll
 from lab.core.protocols import Reading
@@ -142,7 +142,7 @@ class QuotaRunner:
         problem = poll(clock, describe_mismatch, READ_BACK_TIMEOUT_S, heal.POLL_INTERVAL_S)
         if problem:
             what = f"set a quota of {bytes_per_s} B/s on Kafka"
-            raise Aborted(what, problem, "lab doctor; then run again")
+            raise Aborted(what, problem, CHECK_MACHINE_ADVICE)
 
     def remove(self) -> None:
         """Record the quota that the broker still has, and remove it. Any backlog then floods Kafka.

@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from lab.adapters.kube import PODS, Kube, Object, label_selector
 from lab.checkers.run_times import WARM_UP_S_MAX
-from lab.core.errors import Aborted
+from lab.core.errors import CHECK_STATUS_ADVICE, Aborted
 from lab.core.paths import project, resolve_in_project
 from lab.core.polling import poll
 from lab.experiments.experiment import Experiment
@@ -122,7 +122,7 @@ class SidecarLimit:
         used_s = [after[sidecar] - before[sidecar] for sidecar in after if sidecar in before]
         if not used_s:
             cause = f"none of them ran for {MEASURE_S:g} s"
-            raise Aborted("measure the sidecars' CPU use", cause, "lab status; then run again")
+            raise Aborted("measure the sidecars' CPU use", cause, CHECK_STATUS_ADVICE)
         return fmean(used_s) / (self._clock.now_s() - begun_s)
 
     def _read_cpu_s(self) -> dict[str, float]:

@@ -10,7 +10,7 @@ import threading
 from collections import deque
 from typing import NamedTuple
 
-from lab.core.errors import Aborted
+from lab.core.errors import Aborted, Command
 from lab.history.history import Event
 
 WINDOW_S = 10.0
@@ -102,7 +102,7 @@ class SteadyStateCheck:
             )
         else:
             fewer_pods = max(1, self._expected_pods * 3 // 4)
-            advice = f"lab status; or fewer pods: --set workload.pods={fewer_pods}"
+            advice = Command("lab status") + f"; or fewer pods: --set workload.pods={fewer_pods}"
 
         cause = "; ".join(self.violations(now_s))
         return Aborted("reach a steady state before the fault", cause, advice)

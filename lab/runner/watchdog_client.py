@@ -14,7 +14,7 @@ from select import select
 from lab.adapters.child_process import ChildProcess
 from lab.core import paths
 from lab.core.clock import Clock
-from lab.core.errors import Aborted
+from lab.core.errors import CHECK_MACHINE_ADVICE, Aborted
 
 READY_TIMEOUT_S = 30.0
 """The watchdog's imports take 1 to 2 s, and up to ten times as long on a busy machine."""
@@ -75,7 +75,7 @@ class Watchdog:
         if not self._await_output(process).startswith(_READY):
             log_file = self._spec.log_folder / "watchdog.jsonl"
             cause = f"it is not ready; see {log_file}"
-            raise Aborted("start the watchdog", cause, "lab doctor; then run again")
+            raise Aborted("start the watchdog", cause, CHECK_MACHINE_ADVICE)
         self._is_ready = True
 
     def _await_output(self, process: ChildProcess) -> bytes:

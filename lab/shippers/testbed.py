@@ -16,7 +16,7 @@ from tenacity import retry, retry_if_exception_type, stop_after_attempt
 from lab.adapters.kube import NAMESPACES, Kube, Object
 from lab.backends.kind import host_paths
 from lab.core.cluster import Cluster
-from lab.core.errors import Aborted, LabError, Unavailable
+from lab.core.errors import CHECK_STATUS_ADVICE, Aborted, LabError, Unavailable
 from lab.core.polling import poll
 from lab.deployments.deployment import Deployment
 from lab.deployments.destinations.destination import Destination
@@ -318,7 +318,7 @@ class Testbed:
         problem = poll(self._cluster.clock, find_problem, ACCOUNT_TIMEOUT_S, 0.5)
         if problem:
             tried = f"prepare the namespace {self.writers.namespace} for the writers"
-            raise Aborted(tried, problem, "lab status; then run again")
+            raise Aborted(tried, problem, CHECK_STATUS_ADVICE)
 
     def _log_folder(self, pod: str) -> str:
         return f"/var/log/pods/{self.writers.namespace}_{pod}_*/{CONTAINER_NAME}"

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from lab.core import screen
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.files import write_atomically
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.paths import expand_user
@@ -217,5 +217,6 @@ def _read_run(folder: Path, name: str, href: str) -> RunbookRun:
     # The recovery is timed only with a runbook, or if `hold` kept the run open for the user.
     if verdict.recovery is None:
         cause = "it has no runbook and was not held"
-        raise Refused(f"compare the run {folder}", cause, "lab run rehearsal --runbook NAME")
+        advice = Command("lab run rehearsal --runbook NAME")
+        raise Refused(f"compare the run {folder}", cause, advice)
     return summarize_for_comparison(name, href, history, verdict, verdict.recovery)

@@ -17,7 +17,7 @@ from lab.backends.existing.pull_secret import read_pull_secret
 from lab.clusters.existing import checks, install, manifests
 from lab.clusters.existing.objects import RUN_LABEL, Installation, adapt_objects
 from lab.clusters.kind import engine
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused, join_messages
 from lab.core.formatting import pluralize
 from lab.core.image_names import parse_registry
 from lab.experiments.experiment import Experiment
@@ -131,7 +131,7 @@ def _choose_registry(images_from: str, current: Installation | None) -> str:
 def _check_registry(registry: str) -> checks.Check:
     if registry:
         return checks.Check("registry", registry)
-    advice = "lab images push REGISTRY, or --images-from REGISTRY"
+    advice = Command("lab images push REGISTRY") + ", or --images-from REGISTRY"
     return checks.Check("registry", "none yet", advice)
 
 
@@ -163,7 +163,7 @@ def print_checks(console: LabConsole, results: Iterable[checks.Check]) -> None:
 
     if failed:
         causes = "; ".join(f"{check.subject}: {check.finding}" for check in failed)
-        advice = "\n       ".join(str(check.fix) for check in failed)
+        advice = join_messages("\n       ", (check.fix or "" for check in failed))
         raise Refused("use this cluster", causes, advice)
 
 

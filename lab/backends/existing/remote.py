@@ -17,6 +17,7 @@ from contextlib import (
     suppress,
 )
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 
 from lab.adapters import forwarder
@@ -36,7 +37,7 @@ from lab.clusters.existing.objects import Installation, adapt_objects
 from lab.clusters.kind import engine
 from lab.clusters.kind.leftovers import LabInventory
 from lab.core import paths
-from lab.core.errors import LabError, Refused, Unavailable
+from lab.core.errors import Command, LabError, Refused, Unavailable, edit_message
 from lab.core.image_names import parse_registry
 from lab.core.ledger import Ledger
 from lab.experiments.experiment import Experiment
@@ -223,10 +224,9 @@ def connect(context: Context, console: LabConsole) -> Iterator[ScopedKube]:
         with closing(ScopedKube(context)) as kube:
             yield kube
     except LabError as error:
-        advice = COMMAND_WITHOUT_CONTEXT.sub(
-            lambda command: f"{command[0]} {context.options}", error.next_step
-        )
-        error.next_step = advice or f"kubectl {context.options} get nodes"
+        add_context = partial(COMMAND_WITHOUT_CONTEXT.sub, lambda m: f"{m[0]} {context.options}")
+        advice = edit_message(add_context, error.next_step)
+        error.next_step = advice or Command(f"kubectl {context.options} get nodes")
         raise
 
 
@@ -260,7 +260,9 @@ def _require_free_ports() -> None:
             raise Refused(
                 f"use the port {port} of 127.0.0.1",
                 "another lab or program on this machine listens there",
-                "stop that program; if it is the local kind cluster: lab down (without --context)",
+                "stop that program; if it is the local kind cluster: "
+                + Command("lab down")
+                + " (without --context)",
             )
 
 

@@ -18,7 +18,7 @@ from lab.backends.kind import prepare
 from lab.backends.own_shipper import OwnShipper
 from lab.clusters.kind import config
 from lab.core import paths, screen
-from lab.core.errors import LabError
+from lab.core.errors import Command, LabError
 from lab.core.formatting import number, pluralize
 from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
@@ -188,7 +188,7 @@ def _image_lines(overlay: Overlay) -> Iterator[str]:
     if not components.can_render():
         yield (
             "the images are not listed, because kubectl is missing to render the manifests; "
-            "get it with: lab images ensure"
+            "get it with: " + Command("lab images ensure")
         )
         return
 

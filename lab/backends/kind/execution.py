@@ -15,7 +15,7 @@ from lab.backends.kind.world import KindWorld
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
-from lab.core.errors import LabError, Refused
+from lab.core.errors import Command, LabError, Refused
 from lab.core.ledger import Ledger
 from lab.live.console import LabConsole
 from lab.live.view import live_view
@@ -76,7 +76,9 @@ def _remove_users_objects(console: LabConsole, cluster: KindCluster) -> None:
                 removal.uninstall_after_run(console, cluster)
     except LabError as error:
         problem = error.cause or error.tried
-        console.text(f"your shipper or component is not removed: {problem}; try: lab heal")
+        console.text(
+            f"your shipper or component is not removed: {problem}; try: " + Command("lab heal")
+        )
 
 
 def _remove_extra_clusters(console: LabConsole, *, is_group: bool) -> None:
@@ -87,7 +89,9 @@ def _remove_extra_clusters(console: LabConsole, *, is_group: bool) -> None:
             prepare.remove_temporary_clusters(console)
     except LabError as error:
         problem = error.cause or error.tried
-        console.text(f"a cluster beside the lab's is not removed: {problem}; try: lab heal")
+        console.text(
+            f"a cluster beside the lab's is not removed: {problem}; try: " + Command("lab heal")
+        )
 
 
 def _has_open_faults() -> bool:

@@ -15,7 +15,7 @@ from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.backends.kind import egress, host_paths
 from lab.clusters.kind.cluster import KindCluster
 from lab.core.cluster import Cluster
-from lab.core.errors import LabError, NotHealed, TimedOut, Unavailable
+from lab.core.errors import HEAL_ADVICE, LabError, NotHealed, TimedOut, Unavailable
 from lab.core.files import write_atomically
 from lab.core.polling import poll
 from lab.core.progress import Progress
@@ -67,7 +67,7 @@ def uninstall(progress: Progress, cluster: KindCluster) -> None:
             egress.unblock_egress(cluster.nodes, _all_nodes(cluster))
     except LabError as error:
         cause = f"{error.failure}: {error.cause}"
-        advice = "lab heal; if that fails too: lab down && lab up"
+        advice = HEAL_ADVICE
         raise NotHealed("remove the shipper", cause, advice) from error
     forget(cluster)
 

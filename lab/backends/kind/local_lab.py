@@ -17,7 +17,7 @@ from lab.clusters.kind.cluster import open_clusters
 from lab.clusters.kind.host import LAB_ADDRESS_RANGE
 from lab.clusters.kind.obstacles import find_engine_obstacle
 from lab.core import paths
-from lab.core.errors import Refused, Unavailable
+from lab.core.errors import Command, Refused, Unavailable, join_messages
 from lab.experiments.experiment import Experiment
 from lab.experiments.runtime import CONTAINERD, NodeRuntime
 from lab.images import auto, build
@@ -107,11 +107,11 @@ def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
 
     if experiment.clusters.count > 1:
         console.text(
-            f"{experiment.clusters.count} clusters replace the lab's cluster, "
-            "and are removed after the run. To remove the rest: lab down"
+            f"{experiment.clusters.count} clusters replace the lab's cluster, and "
+            "are removed after the run. To remove the rest: " + Command("lab down")
         )
     elif not bring_up.is_up():
-        console.text(f"{startup_notice()}. To remove it later: lab down")
+        console.text(f"{startup_notice()}. To remove it later: " + Command("lab down"))
     elif _has_usable_cluster() and not images.missing_image_share():
         return
     else:
@@ -141,7 +141,7 @@ def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
     """
     has_images = not images.missing_image_share(light=True) or not images.missing_image_share()
     if not bring_up.is_up():
-        console.text(f"{startup_notice(light=True)}. To remove it later: lab down")
+        console.text(f"{startup_notice(light=True)}. To remove it later: " + Command("lab down"))
     elif has_images and not bring_up.why_unusable(open_clusters()[0]):
         return
 
@@ -174,7 +174,7 @@ def _ensure_engine_and_images(
     missing = [finding for finding in findings if finding.level == "missing"]
     if missing:
         causes = "; ".join(f"{finding.subject}: {finding.saw}" for finding in missing)
-        advice = "\n        ".join(finding.fix for finding in missing)
+        advice = join_messages("\n        ", (finding.fix for finding in missing))
         raise Refused("start the lab on this machine", causes, advice)
 
     engine.ensure_engine(console)
@@ -242,7 +242,7 @@ def take_lab_down(console: LabConsole, *, engine_too: bool = True) -> None:
             raise Refused(
                 "remove the lab",
                 "the container engine of its cluster does not answer",
-                "start the engine, or set DOCKER_HOST as for lab up; then lab down",
+                "start the engine, or set DOCKER_HOST as for lab up; then " + Command("lab down"),
             )
 
         if engine_too:

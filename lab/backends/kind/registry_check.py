@@ -52,7 +52,7 @@ def _why_not_buildable(host: Host, parts: Collection[str]) -> str | None:
     missing_tools = packages.missing_tools(needed_tools)
     installs_tools = host.root and host.distribution.has_apt
     if missing_tools and not installs_tools:
-        return f"that needs more programs: {install_advice(host, missing_tools)}"
+        return "that needs more programs: " + install_advice(host, missing_tools)
 
     if not host.has_disk_for(host.disk_to_build):
         return f"that needs {host.disk_to_build / GIB:.0f} GiB of free disk space"

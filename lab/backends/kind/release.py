@@ -14,7 +14,7 @@ from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
 from lab.core import paths
-from lab.core.errors import LabError, Refused, TimedOut, Unavailable
+from lab.core.errors import START_OVER, Command, LabError, Refused, TimedOut, Unavailable
 from lab.core.ledger import Ledger
 from lab.faults.effects import Effect
 from lab.history.history import Event
@@ -98,7 +98,9 @@ def lift_caps(console: LabConsole, cluster: KindCluster) -> None:
             cluster.remove_cpu_limits()
     except LabError as error:
         problem = error.cause or error.tried
-        console.text(f"warning: the CPU caps are not lifted: {problem}; try: lab heal")
+        console.text(
+            f"warning: the CPU caps are not lifted: {problem}; try: " + Command("lab heal")
+        )
 
 
 def await_app(console: LabConsole, cluster: KindCluster) -> None:
@@ -109,8 +111,8 @@ def await_app(console: LabConsole, cluster: KindCluster) -> None:
                 _await_answer(console, cluster, kube)
     except LabError as error:
         problem = error.cause or error.tried
-        advice = "lab status, or lab down && lab up"
-        console.text(f"warning: the app does not answer yet: {problem}; try: {advice}")
+        advice = Command("lab status") + ", or " + START_OVER
+        console.text(f"warning: the app does not answer yet: {problem}; try: " + advice)
 
 
 def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None:

@@ -23,7 +23,7 @@ from lab.backends.service_logs import save_service_logs
 from lab.clusters.kind import doctor
 from lab.clusters.kind.cluster import KindCluster, open_clusters
 from lab.clusters.kind.group import ClusterGroup
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.ledger import Ledger
 from lab.core.paths import FAULT_LEDGER_FILE
 from lab.core.protocols import LoadGenerator, Probe, Watch
@@ -101,7 +101,7 @@ class KindWorld:
 
         # The clusters of a group do not exist yet, because `reset` creates them.
         if not self._group and not self.cluster.exists():
-            raise Refused("run an experiment", "the lab is not running", "lab up")
+            raise Refused("run an experiment", "the lab is not running", Command("lab up"))
         self.sizing = self._new_sizing()
 
     @property

@@ -21,7 +21,7 @@ from lab.adapters.kube import NAMESPACE, NAMESPACES, NODES, Object
 from lab.adapters.scoped_kube import PATH_BY_KIND, ROLE_LABEL, ScopedKube
 from lab.clusters.existing import capacity, manifests, rbac
 from lab.clusters.existing.objects import RUN_LABEL
-from lab.core.errors import Unavailable
+from lab.core.errors import Command, Unavailable
 from lab.core.formatting import pluralize
 from lab.logs.pod_specs import pod_specs, pod_template
 from lab.platform.kube_status import is_ready
@@ -132,12 +132,10 @@ def check_permissions(kube: ScopedKube) -> Check:
 
     rights_file = shlex.quote(str(manifests.FOLDER / "rights.yaml"))
     quoted_user = shlex.quote(user)
-    fix = (
-        f"as an administrator of this cluster: kubectl apply -f {rights_file}"
-        " && kubectl create clusterrolebinding cascade-lab"
-        f" --clusterrole cascade-lab --user {quoted_user}"
-        " && kubectl create rolebinding cascade-lab"
-        f" --namespace {NAMESPACE} --role cascade-lab --user {quoted_user}"
+    fix = "as an administrator of this cluster: " + Command(
+        f"kubectl apply -f {rights_file} && kubectl create clusterrolebinding cascade-lab "
+        f"--clusterrole cascade-lab --user {quoted_user} && kubectl create rolebinding cascade-lab "
+        f"--namespace {NAMESPACE} --role cascade-lab --user {quoted_user}"
     )
     return Check("RBAC", f"{user} may not {_describe_permissions(denied)}", fix)
 
@@ -166,11 +164,11 @@ def check_namespace(item: Object | None, kubectl: str) -> Check:
 
     if not is_lab_namespace(item):
         command = f"{kubectl} label namespace {NAMESPACE} {PART_OF_LABEL}=cascade-lab"
-        fix = f"only if nobody else uses it: {command}"
+        fix = "only if nobody else uses it: " + Command(command)
         return Check("namespace", f"{NAMESPACE} exists and is not the lab's", fix)
 
     if "deletionTimestamp" in item["metadata"]:
-        return Check("namespace", f"{NAMESPACE} is being deleted", "lab down")
+        return Check("namespace", f"{NAMESPACE} is being deleted", Command("lab down"))
     return Check("namespace", f"{NAMESPACE} is the lab's")
 
 
@@ -182,7 +180,7 @@ def check_labels(nodes: Sequence[Object], kubectl: str) -> Check:
     if roles["core"] == 1 and roles["app"]:
         return Check("label", finding)
 
-    fix = (
+    fix = Command(
         f"{kubectl} label --overwrite node NODE {ROLE_LABEL}=core"
         f" && {kubectl} label --overwrite node OTHER_NODES {ROLE_LABEL}=app"
     )
@@ -209,10 +207,11 @@ def check_platform(nodes: Sequence[Object], kubectl: str) -> Check:
     places = [f"{platform} on {summarize_names(names)}" for platform, names in misfits.items()]
     needed = f"{kept}, like the other nodes" if kept else " or ".join(SUPPORTED_PLATFORMS)
     misfit_nodes = " ".join(chain.from_iterable(misfits.values()))
-    fix = (
+    command = Command(
         f"{kubectl} label node {misfit_nodes} {ROLE_LABEL}-"
-        f" && {kubectl} taint node {misfit_nodes} {ROLE_LABEL}-, and give the lab other nodes"
+        f" && {kubectl} taint node {misfit_nodes} {ROLE_LABEL}-"
     )
+    fix = command + ", and give the lab other nodes"
     return Check("platform", f"{'; '.join(places)}, but the lab's pods need {needed}", fix)
 
 
@@ -241,7 +240,7 @@ def check_taints(nodes: Sequence[Object], tolerated: Collection[str], kubectl: s
     """Check that every node has the lab's taint, and no other that keeps the lab's pods away."""
     untainted = [_name_of(node) for node in nodes if _LAB_TAINT not in _blocking_taints(node)]
     if untainted:
-        fix = f"{kubectl} taint node {' '.join(untainted)} {_LAB_TAINT}"
+        fix = Command(f"{kubectl} taint node {' '.join(untainted)} {_LAB_TAINT}")
         return Check("taint", f"other pods can be scheduled on {summarize_names(untainted)}", fix)
 
     # The taints of conditions are left to `check_health`.
@@ -269,7 +268,7 @@ def _failed_taint_check(
         findings.append(f"{taint} keeps the lab's pods off {summarize_names(names)}")
         removals.append(f"{kubectl} taint node {' '.join(names)} {taint}-")
     finding = "; ".join(findings)
-    remove = " && ".join(removals)
+    remove = Command(" && ".join(removals))
 
     # `tolerated_taints` ignores the lab's own key, so the annotation would not help.
     blocking_keys = [taint.key for taint in nodes_by_taint]
@@ -279,7 +278,8 @@ def _failed_taint_check(
     tainted_nodes = " ".join(dict.fromkeys(chain.from_iterable(nodes_by_taint.values())))
     keys = ",".join(dict.fromkeys([*tolerated, *blocking_keys]))
     annotate = f"{kubectl} annotate --overwrite node {tainted_nodes} {TOLERATE_ANNOTATION}={keys}"
-    return Check("taint", finding, f"to tolerate: {annotate}; or to remove: {remove}")
+    fix = "to tolerate: " + Command(annotate) + "; or to remove: " + remove
+    return Check("taint", finding, fix)
 
 
 def check_health(nodes: Sequence[Object], architecture: str | None, kubectl: str) -> Check:
@@ -305,8 +305,9 @@ def check_health(nodes: Sequence[Object], architecture: str | None, kubectl: str
     listed = " and ".join(node_architectures)
     if architecture and node_architectures != [architecture]:
         fix = (
-            f"on a machine with {node_architectures[0]}: lab images push OTHER_REGISTRY; "
-            "then add --images-from OTHER_REGISTRY here"
+            f"on a machine with {node_architectures[0]}: "
+            + Command("lab images push OTHER_REGISTRY")
+            + "; then add --images-from OTHER_REGISTRY here"
         )
         return Check("nodes", f"they are {listed}, but the pushed images are {architecture}", fix)
     return Check("nodes", f"all are Ready, {listed}")
@@ -415,9 +416,8 @@ def check_zones(kube: ScopedKube, nodes: Sequence[Object], kubectl: str) -> Chec
             f"the lab has {lab_nodes} of {total} nodes {where}: "
             "losing them stops all evictions there"
         )
-        fix = (
-            f"add {pluralize(required - total, 'node')} there, "
-            f"or give the lab fewer: {kubectl} label node NODE {ROLE_LABEL}-"
+        fix = f"add {pluralize(required - total, 'node')} there, or give the lab fewer: " + Command(
+            f"{kubectl} label node NODE {ROLE_LABEL}-"
         )
         return Check("zone", finding, fix)
     return Check("zone", f"the lab's nodes are less than {UNHEALTHY_ZONE_PERCENT}% of each")

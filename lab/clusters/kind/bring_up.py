@@ -25,7 +25,7 @@ from lab.clusters.kind import engine, host
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.endpoints import HOST
-from lab.core.errors import Aborted, LabError
+from lab.core.errors import START_OVER, Aborted, LabError
 from lab.core.files import write_atomically
 from lab.core.image_names import LIGHT_TAG_SUFFIX
 from lab.core.nodes import KUBELET
@@ -316,7 +316,7 @@ def create_with_manifests(
 
     with progress.step("Setting up network and manifests"):
         if not is_connected and not cluster.connect():
-            raise Aborted("connect the nodes", "some of them have no address", "lab down && lab up")
+            raise Aborted("connect the nodes", "some of them have no address", START_OVER)
         if not has_manifests:
             _apply_manifests(cluster.kubeconfig, overlay)
 

@@ -25,7 +25,7 @@ from lab.clusters.kind.node_images import EngineImage
 from lab.core import paths
 from lab.core.clock import Clock
 from lab.core.endpoints import TUNNELED_CONSUL_PORT, Endpoints
-from lab.core.errors import LabError, Refused, Unavailable
+from lab.core.errors import Command, LabError, Refused, Unavailable
 from lab.core.nodes import CAP_PERIOD_S, Nodes, Transport, in_parallel
 from lab.core.progress import Progress
 from lab.experiments.runtime import CONTAINERD, NodeRuntime, runtime_of_image
@@ -122,7 +122,7 @@ class KindCluster(ManagedCluster):
             raise Refused(
                 f"create the cluster {self.name}",
                 f"another cluster has this name; its nodes are {', '.join(foreign_nodes)}",
-                f"if you do not need it: kind delete cluster --name {self.name}",
+                "if you do not need it: " + Command(f"kind delete cluster --name {self.name}"),
             )
 
         bridge = self.docker.ensure_network(network.SUBNET)
@@ -183,7 +183,7 @@ class KindCluster(ManagedCluster):
             cause += f"\n{failed_start.stopped_node_error(stopped[0], folder)}"
         aligned_cause = cause.replace("\n", "\n" + " " * len("  cause: "))
 
-        advice = f"lab doctor; read {log}"
+        advice = Command("lab doctor") + f"; read {log}"
         if folder.exists():
             advice += f", and the nodes' logs in {folder}"
         return LabError(f"create the cluster {self.name}", aligned_cause, advice)
@@ -347,7 +347,7 @@ def open_clusters() -> list[KindCluster]:
         Refused: no container engine answers.
     """
     if engine.find_running_engine() is None:
-        raise Refused("reach the lab", "no container engine is running", "lab up")
+        raise Refused("reach the lab", "no container engine is running", Command("lab up"))
 
     docker = Docker()
     agent = NodeAgent(docker)

@@ -14,6 +14,7 @@ import shutil
 import sys
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Literal
 
 from lab.adapters import packages, shell
@@ -35,7 +36,7 @@ from lab.clusters.kind.obstacles import Obstacle, is_remote
 from lab.clusters.kind.power import PowerSaving, find_power_saving
 from lab.core import paths
 from lab.core.endpoints import DEFAULT_ENDPOINTS, TUNNELED_CONSUL_PORT
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused, edit_message, join_messages
 from lab.experiments.experiment import Experiment
 from lab.faults.slow_network import KERNEL_OPTION
 
@@ -57,9 +58,9 @@ REQUIRED_CONTROLLERS = {
 """The nodes need these cgroup controllers. Without one, its fields of `docker info` are false."""
 
 CONFLICT_ADVICE = {
-    "container": "docker rm {name}",
-    "network": "docker network rm {name}",
-    "volume": "docker volume rm {name}",
+    "container": Command("docker rm {name}"),
+    "network": Command("docker network rm {name}"),
+    "volume": Command("docker volume rm {name}"),
     "route": "end the VPN, proxy or network with the route {name}",
 }
 """How to remove each kind of foreign object that is in the lab's way."""
@@ -258,10 +259,10 @@ def install_advice(host: Host, programs: Sequence[str]) -> str:
     """Return the command that installs these programs, or else a sentence that names them."""
     if host.is_mac:
         formulas = ["maven" if program == "mvn" else program for program in programs]
-        return f"brew install {' '.join(formulas)}"
+        return Command(f"brew install {' '.join(formulas)}")
 
     advice = packages.install_command(programs, host.distribution)
-    return f"sudo {advice}" if host.distribution.install else advice
+    return Command(f"sudo {advice}") if host.distribution.install else advice
 
 
 # Reading the machine
@@ -350,7 +351,8 @@ def _check_power_mode(host: Host) -> list[Diagnosis]:
         f"the CPU saves power ({host.power_saving.setting}), so its clock changes with the load, "
         "which can stop a run with CPU caps or spoil its result"
     )
-    advice = f"plug a laptop in, and select the performance mode: {host.power_saving.command}"
+    command = Command(host.power_saving.command)
+    advice = "plug a laptop in, and select the performance mode: " + command
     return [Diagnosis("power mode", "warn", saw, advice)]
 
 
@@ -416,7 +418,7 @@ def _check_engine_disk(host: Host, disk: EngineDisk) -> Diagnosis:
 
     advice = (
         f"free space there, or move the folder to a larger disk ({disk.setting})\n"
-        "see what Docker stores: docker system df"
+        "see what Docker stores: " + Command("docker system df")
     )
     return Diagnosis("engine disk", "missing", f"{saw}, {_whole_gib(needed_bytes)} needed", advice)
 
@@ -446,7 +448,7 @@ def _absent_engine_finding(host: Host) -> Diagnosis:
 
     install = install_advice(host, ["docker", "dockerd"])
     if host.distribution.install:
-        return Diagnosis("engine", "missing", saw, f"{install} && {host.product.start}")
+        return Diagnosis("engine", "missing", saw, Command(f"{install} && {host.product.start}"))
     return Diagnosis("engine", "missing", saw, f"{install}; then: {host.product.start}")
 
 
@@ -471,7 +473,7 @@ def _check_tools(host: Host) -> Diagnosis:
 
     install = install_advice(host, missing)
     if all(name in packages.BUILD_TOOLS for name in missing):
-        advice = f"only needed to build images without a container registry: {install}"
+        advice = "only needed to build images without a container registry: " + install
         return Diagnosis("tools", "warn", saw, advice)
     return Diagnosis("tools", "missing", saw, install)
 
@@ -511,10 +513,8 @@ def _check_kernel_log(host: Host) -> Diagnosis:
         return Diagnosis("kernel log", "ok", f"the nodes get {KERNEL_LOG}")
 
     saw = f"Docker's machine has no device {KERNEL_LOG}, without which no kubelet starts"
-    advice = (
-        f"in an LXC container, pass the host's {KERNEL_LOG} in; "
-        f"elsewhere: sudo mknod {KERNEL_LOG} c 1 11"
-    )
+    command = Command(f"sudo mknod {KERNEL_LOG} c 1 11")
+    advice = f"in an LXC container, pass the host's {KERNEL_LOG} in; elsewhere: " + command
     return Diagnosis("kernel log", "missing", saw, advice)
 
 
@@ -562,7 +562,7 @@ def _taken_ports_finding(ports: Sequence[int], *, is_mac: bool) -> Diagnosis:
         command = f"ss -ltnp | grep -E ':({'|'.join(numbers)}) '"
 
     saw = f"in use on 127.0.0.1: {', '.join(numbers)}"
-    return Diagnosis("ports", "missing", saw, f"find the processes: {command}")
+    return Diagnosis("ports", "missing", saw, "find the processes: " + Command(command))
 
 
 def _check_conflicts(host: Host) -> Diagnosis:
@@ -573,10 +573,11 @@ def _check_conflicts(host: Host) -> Diagnosis:
     removals = []
     for conflict in host.conflicts:
         kind, _, name = conflict.partition(" ")
-        removals.append(CONFLICT_ADVICE[kind].format(name=name))
+        removals.append(edit_message(partial(str.format, name=name), CONFLICT_ADVICE[kind]))
 
     saw = f"not the lab's: {', '.join(host.conflicts)}"
-    return Diagnosis("conflicts", "missing", saw, f"if you do not need them: {'; '.join(removals)}")
+    advice = "if you do not need them: " + join_messages("; ", removals)
+    return Diagnosis("conflicts", "missing", saw, advice)
 
 
 def _whole_gib(size_bytes: int) -> str:

@@ -18,7 +18,7 @@ from pathlib import Path
 from lab.adapters import shell
 from lab.adapters.image_import import explain_missing_layer
 from lab.core import paths
-from lab.core.errors import LabError
+from lab.core.errors import START_OVER, LabError
 from lab.core.image_names import split_image_name
 from lab.core.nodes import Nodes
 from lab.core.progress import Progress
@@ -157,7 +157,7 @@ def _register_images(
         full_tag = _full_name(image.tag)
         if full_tag not in present:
             cause = f"the node only has {', '.join(listed_names)[:300]}"
-            raise LabError(f"load {image.tag} into {node}", cause, "lab down && lab up")
+            raise LabError(f"load {image.tag} into {node}", cause, START_OVER)
 
         if image.alias and _full_name(image.alias) != full_tag:
             commands.append(shlex.join([*runtime.tag_command, full_tag, _full_name(image.alias)]))

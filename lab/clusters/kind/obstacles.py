@@ -19,6 +19,7 @@ from lab.adapters import shell
 from lab.adapters.capabilities import missing_capabilities
 from lab.adapters.engine_address import Address, address, is_well_formed, ping
 from lab.adapters.engine_products import OTHER_ENGINE, find_product, system_daemon
+from lab.core.errors import Command
 
 DOCKERD_PID_FILE = Path("/var/run/docker.pid")
 """A dockerd that the lab did not start writes this pid file. The lab's own uses another."""
@@ -26,7 +27,9 @@ DOCKERD_PID_FILE = Path("/var/run/docker.pid")
 CONTAINER_MARKER = Path("/.dockerenv")
 """This file exists if the lab itself runs in a Docker container."""
 
-USE_LOCAL_ENGINE_ADVICE = "use the default engine: unset DOCKER_HOST DOCKER_CONTEXT && lab doctor"
+USE_LOCAL_ENGINE_ADVICE = "use the default engine: " + Command(
+    "unset DOCKER_HOST DOCKER_CONTEXT && lab doctor"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,16 +42,17 @@ class Obstacle:
 
 PODMAN = Obstacle(
     "it is Podman, and the lab needs Docker itself",
-    "remove the package podman-docker, or unset DOCKER_HOST; then: lab doctor",
+    "remove the package podman-docker, or unset DOCKER_HOST; then: " + Command("lab doctor"),
 )
 ROOTLESS = Obstacle(
     "it is rootless, so it can't give nodes the privileges that they need",
-    "use a daemon that runs as root: unset DOCKER_HOST && export DOCKER_CONTEXT=default",
+    "use a daemon that runs as root: "
+    + Command("unset DOCKER_HOST && export DOCKER_CONTEXT=default"),
 )
 WINDOWS_CONTAINERS = Obstacle("it runs Windows containers", "switch Docker to Linux containers")
 SNAP = Obstacle(
     "it is Docker's snap package, which can't read the lab's files",
-    "sudo snap remove docker, then: lab doctor",
+    Command("sudo snap remove docker") + ", then: " + Command("lab doctor"),
 )
 MISSING_CAPABILITIES = Obstacle(
     "this host lacks capabilities that privileged containers need, "
@@ -57,7 +61,8 @@ MISSING_CAPABILITIES = Obstacle(
 )
 NO_ENGINE_ON_MAC = Obstacle(
     "Docker is not installed",
-    "install Docker Desktop, or Colima: brew install colima docker && colima start --memory 8",
+    "install Docker Desktop, or Colima: "
+    + Command("brew install colima docker && colima start --memory 8"),
 )
 
 
@@ -141,11 +146,11 @@ def _why_unreachable(chosen: Address) -> Obstacle | None:
 def _why_address_is_invalid(chosen: Address) -> Obstacle | None:
     host = chosen.host
     if not host:
-        advice = f"docker context ls, or {USE_LOCAL_ENGINE_ADVICE}"
+        advice = "docker context ls, or " + USE_LOCAL_ENGINE_ADVICE
         return Obstacle(f"there is no {chosen.chosen_by}", advice)
 
     if host.startswith("/"):
-        advice = f"export DOCKER_HOST=unix://{host}"
+        advice = Command(f"export DOCKER_HOST=unix://{host}")
         return Obstacle(f"DOCKER_HOST has no unix:// before {host}", advice)
 
     if not host.startswith(("unix://", "tcp://", "ssh://")):
@@ -154,7 +159,7 @@ def _why_address_is_invalid(chosen: Address) -> Obstacle | None:
 
     if not is_well_formed(host):
         why = f"{chosen.description} has an invalid host or port"
-        return Obstacle(why, f"correct it, or {USE_LOCAL_ENGINE_ADVICE}")
+        return Obstacle(why, "correct it, or " + USE_LOCAL_ENGINE_ADVICE)
     return None
 
 
@@ -171,7 +176,8 @@ def _why_local_context_is_down(chosen: Address) -> Obstacle | None:
     product = find_product(chosen.unused_host)
     advice = product.start
     if has_system_daemon:
-        advice += "\nor use this system's own daemon: docker context use default && lab doctor"
+        command = Command("docker context use default && lab doctor")
+        advice += "\nor use this system's own daemon: " + command
     return Obstacle(f"{product.name} is not running at {location}", advice)
 
 
@@ -186,7 +192,7 @@ def _why_selected_engine_is_down(chosen: Address, *, is_hanging: bool) -> Obstac
         advice = product.start
 
     if os.environ.get("DOCKER_HOST") or os.environ.get("DOCKER_CONTEXT"):
-        advice += f"\nor {USE_LOCAL_ENGINE_ADVICE}"
+        advice += "\nor " + USE_LOCAL_ENGINE_ADVICE
     return Obstacle(f"no engine answers at {chosen.description}", advice)
 
 
@@ -220,8 +226,10 @@ def _explain_unused_remote_context(chosen: Address) -> Obstacle:
         f"({chosen.unused_host}) unasked, because a remote engine may be in production"
     )
     advice = (
-        f"if the lab may run there: export DOCKER_CONTEXT={shlex.quote(chosen.unused)}\n"
-        "or get advice for a local engine: export DOCKER_CONTEXT=default && lab doctor"
+        "if the lab may run there: "
+        + Command(f"export DOCKER_CONTEXT={shlex.quote(chosen.unused)}")
+        + "\nor get advice for a local engine: "
+        + Command("export DOCKER_CONTEXT=default && lab doctor")
     )
     return Obstacle(why, advice)
 

@@ -9,6 +9,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.checkers.shippers import ShipperResult
+from lab.core.errors import Command
 from lab.core.formatting import NBSP, number, pluralize
 from lab.history.history import History
 from lab.logs.table import OWN_SHIPPER, SHIPPERS
@@ -115,8 +116,8 @@ def missing_line_hints(results: Sequence[ShipperResult]) -> list[str]:
 
     failed = [result for result in results if result.missing_by_shipper]
     if failed:
-        command = f"lab shipper test {_shipper_to_test(failed)}"
-        hints.append(f"For the cause and the settings that prevent the loss, run: {command}")
+        command = Command(f"lab shipper test {_shipper_to_test(failed)}")
+        hints.append("For the cause and the settings that prevent the loss, run: " + command)
     return hints
 
 

@@ -14,7 +14,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.paths import expand_user
 from lab.experiments.yaml_source import EXAMPLE_HINT, decode_text, parse_fields, to_plain_data
 from lab.shippers.scenarios.scenario import Scenario, misplaced_step
@@ -29,7 +29,7 @@ _ECHO_CHARS_MAX = 60  # An error message repeats at most this much of the user's
 _FIELDS = ("name", "title", "nodes", "steps")
 _NAME = re.compile(r"[a-z0-9](?:[a-z0-9-]{0,38}[a-z0-9])?")
 """A scenario's name must be a short DNS label, because it becomes a part of its pods' names."""
-_EXAMPLE = "for an example: lab shipper scenarios flapping"
+_EXAMPLE = "for an example: " + Command("lab shipper scenarios flapping")
 
 
 def is_scenario_file(text: str) -> bool:
@@ -47,7 +47,7 @@ def read_scenario_file(path: str) -> Scenario:
     try:
         return _parse_scenario(fields, default_name)
     except ValueError as error:
-        advice = f"{_EXAMPLE}; for the steps: lab shipper scenarios --steps"
+        advice = _EXAMPLE + "; for the steps: " + Command("lab shipper scenarios --steps")
         raise Refused(action, str(error), advice) from None
 
 
@@ -71,7 +71,9 @@ def _read_fields(path: str, action: str) -> dict[str, Any]:
     except Refused as error:
         # The parser is that of experiments, and its messages speak of them.
         cause = error.cause.replace("an experiment", "a scenario")
-        raise Refused(action, cause, error.next_step.replace(EXAMPLE_HINT, _EXAMPLE)) from None
+        opening, hint, _ = error.next_step.partition(EXAMPLE_HINT)
+        advice = opening + _EXAMPLE if hint else error.next_step
+        raise Refused(action, cause, advice) from None
     except RecursionError:
         raise Refused(action, "an alias contains itself", _EXAMPLE) from None
 

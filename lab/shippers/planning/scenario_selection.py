@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from itertools import permutations
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.deployment import Deployment
 from lab.shippers.planning.request import ShipperRequest
 from lab.shippers.planning.scenario_file import is_scenario_file, read_scenario_file
@@ -69,7 +69,7 @@ class ScenarioSelection:
         if not applicable:
             first = self.scenarios[0]
             cause = f"{first.name} does not apply, because {first.why_not_applicable(deployment)}"
-            advice = "choose others from: lab shipper scenarios"
+            advice = "choose others from: " + Command("lab shipper scenarios")
             raise Refused(f"test {deployment.name}", cause, advice)
 
     def _require_outage_for_burst(self, applicable: Sequence[Scenario]) -> None:

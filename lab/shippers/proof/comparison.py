@@ -12,7 +12,7 @@ from typing import Literal, NamedTuple
 
 from pydantic import ValidationError
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.stored import open_stored
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE, FixResult
 from lab.shippers.proof.judge import OUTCOMES_WITH_PATCH, with_busy_node
@@ -32,7 +32,7 @@ _KINDS_BY_FIRST_CHARACTER: dict[str, LineKind] = {
 }
 _FIRST_KEY_OF_MAPPING = re.compile(r"(?<=secret: )\{[\w.-]+:(?= )")
 """This matches `{secretName:` in `secret: {secretName: root}`."""
-_NEXT_STEP = "restore the file, or run lab shipper fix again"
+_NEXT_STEP = "restore the file, or run " + Command("lab shipper fix") + " again"
 
 
 class DiffLine(NamedTuple):

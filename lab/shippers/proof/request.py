@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.shipper import ShipperInput
 from lab.shippers.fixes.edits import CHOICES, Choice, Fix
 from lab.shippers.planning.request import ShipperRequest, parse_bytes
@@ -58,7 +58,7 @@ class FixRequest:
         for name in names:
             if name not in (*CHOICES, "all"):
                 cause = f"the choices are {', '.join(CHOICES)} and all"
-                raise Refused(f"allow {name!r}", cause, "lab shipper fix --help")
+                raise Refused(f"allow {name!r}", cause, Command("lab shipper fix --help"))
 
         if "all" in names:
             return list(CHOICES)

@@ -9,7 +9,7 @@ for a round of `--explore`, and drains them only before it freezes their destina
 
 from collections.abc import Mapping, Sequence
 
-from lab.core.errors import Aborted
+from lab.core.errors import CHECK_STATUS_ADVICE, Aborted
 from lab.core.progress import ProgressStep
 from lab.logs.no_lines import FIRST_LINE_TIMEOUT_S
 from lab.shippers.run.scenario_run import ScenarioRun
@@ -32,7 +32,7 @@ def await_writers(ticker: Ticker, runs: Sequence[ScenarioRun]) -> None:
     streams = {stream for run in runs for stream in run.heartbeat_streams}
     if not ticker.wait_for(lambda: streams.issubset(ticker.written), START_TIMEOUT_S):
         cause = f"not all run after {START_TIMEOUT_S:g} s"
-        raise Aborted("start the pods that write lines", cause, "lab status; then run again")
+        raise Aborted("start the pods that write lines", cause, CHECK_STATUS_ADVICE)
 
 
 def replace_shippers(ticker: Ticker, nodes: Sequence[str]) -> None:
@@ -49,7 +49,7 @@ def replace_shippers(ticker: Ticker, nodes: Sequence[str]) -> None:
 
     if not ticker.wait_for(all_are_replaced, START_TIMEOUT_S):
         cause = f"no new pods within {START_TIMEOUT_S:g} s"
-        raise Aborted("replace the shippers", cause, "lab status; then run again")
+        raise Aborted("replace the shippers", cause, CHECK_STATUS_ADVICE)
 
 
 def await_first_lines(

@@ -9,7 +9,7 @@ from difflib import get_close_matches
 from functools import partial
 from typing import get_args
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.shippers.scenarios.scenario import Scenario, Tier
 from lab.shippers.scenarios.steps.long_lines import WriteLongLines, WriteOversizedLine
 from lab.shippers.scenarios.steps.outages import CutOff, Reconnect, RefuseConnections
@@ -171,7 +171,7 @@ def find_scenarios(names: Iterable[str], from_files: Sequence[Scenario] = ()) ->
     for name in wanted:
         if name not in known:
             similar = get_close_matches(name, known, 1)
-            advice = similar[0] if similar else "lab shipper scenarios"
+            advice = similar[0] if similar else Command("lab shipper scenarios")
             raise Refused(f"find the scenario {name!r}", f"there are {', '.join(known)}", advice)
     return [scenario for scenario in scenarios if scenario.name in wanted]
 

@@ -9,7 +9,7 @@ and *recovery*. During the flood, a synthetic *log burst* can make the pods writ
 
 from typing import NamedTuple, TypeVar
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.experiment import Experiment
 from lab.faults.churn_pods import ChurnPods
 from lab.faults.fault import Fault
@@ -183,5 +183,5 @@ def _refuse_unless_modelled(fault: Fault) -> None:
         )
     else:
         cause = "the simulator has no model of it"
-    advice = "run it on containers: lab run EXPERIMENT"
+    advice = "run it on containers: " + Command("lab run EXPERIMENT")
     raise Refused(f"simulate the fault {fault.fault}", cause, advice)

@@ -10,7 +10,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.experiments.experiment import Experiment
 from lab.sim.chain.parameters import Costs
 from lab.sim.fit.estimate import Estimate, costs_with
@@ -83,5 +83,6 @@ def load_calibration(path: Path) -> SimulatorCalibration:
         calibration.costs()  # This raises a TypeError if a parameter is no field of `Costs`.
     except (OSError, ValueError, TypeError, KeyError) as error:
         what = f"read the simulator's calibration {path}"
-        raise Refused(what, str(error), "fit it again: lab calibrate --sim RUN...") from error
+        advice = "fit it again: " + Command("lab calibrate --sim RUN...")
+        raise Refused(what, str(error), advice) from error
     return calibration

@@ -10,7 +10,8 @@ import pytest
 
 from lab.cli.main import main
 from lab.core import screen
-from lab.core.invocation import program_to_type, started_as_program
+from lab.core.errors import Command
+from lab.core.invocation import program_to_type
 from tests.support import histories
 
 
@@ -85,14 +86,16 @@ def test_the_program_is_lab_only_where_the_shell_finds_this_one(tmp_path, monkey
     assert program_to_type("./lab", None) == shlex.quote(str(tmp_path / "lab"))
 
 
-def test_only_commands_get_the_program_and_a_long_one_can_be_pasted():
-    with started_as_program("'/my tools/lab'", ["run", "images"]):
-        assert screen.wrap("The lab images are old, and this lab runs; lab run x") == [
-            "The lab images are old, and this lab runs; '/my tools/lab' run x"
-        ]
-        lines = screen.wrap(
-            "  try: lab run 'one lab run 2' --set workload.pods=10 --out elsewhere", 4, 40
-        )
+def test_only_commands_get_the_program_and_a_long_one_can_be_pasted(monkeypatch):
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "argv", ["/my tools/lab"])
+        twice = screen.wrap("The lab images are old; " + Command("lab down && lab up | grep lab"))
+        command = Command("lab run 'one lab run 2' --set workload.pods=10 --out elsewhere")
+        lines = screen.wrap("  try: " + command, 4, 40)
+
+    assert twice == [
+        "The lab images are old; '/my tools/lab' down && '/my tools/lab' up | grep lab"
+    ]
     pasted = "\n".join(lines).partition("try:")[2].replace("\\\n", "")
     assert shlex.split(pasted) == [
         "/my tools/lab",
@@ -103,7 +106,7 @@ def test_only_commands_get_the_program_and_a_long_one_can_be_pasted():
         "--out",
         "elsewhere",
     ]
-    assert screen.wrap("lab run x") == ["lab run x"]
+    assert screen.wrap(Command("lab run x")) == ["lab run x"]
 
 
 def stored(folder, written_s):

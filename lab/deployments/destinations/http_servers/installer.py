@@ -12,7 +12,7 @@ from lab.adapters.kube import NAMESPACE, PODS, Kube
 from lab.adapters.kube_objects import KubeObjects, ObjectName
 from lab.backends.kind.installation import wait_for_no_problem
 from lab.clusters.kind.cluster import KindCluster
-from lab.core.errors import Aborted, TimedOut
+from lab.core.errors import CHECK_STATUS_ADVICE, Aborted, Command, TimedOut
 from lab.core.formatting import join_with_and
 from lab.core.progress import Progress
 from lab.deployments.deployment import Deployment
@@ -60,7 +60,7 @@ class HttpInstaller:
             )
             if problem:
                 failure = f"after {START_TIMEOUT_S:.0f} s waiting for {programs}"
-                raise TimedOut(failure, problem, "lab status; then run again")
+                raise TimedOut(failure, problem, CHECK_STATUS_ADVICE)
 
     def _why_not_ready(self, kube: Kube) -> str | None:
         """Say why the servers cannot be used yet, or return None if they all work.
@@ -76,7 +76,7 @@ class HttpInstaller:
                 exit_status = f"{ended['exitCode']} ({ended.get('reason')})"
                 log = quoted_log(ended.get("message", ""))
                 cause = f"it exited with {exit_status}; its log ends with:\n{log}"
-                raise Aborted(f"start the lab's {name}", cause, "lab doctor")
+                raise Aborted(f"start the lab's {name}", cause, Command("lab doctor"))
             if waiting := container["state"].get("waiting"):
                 message = waiting.get("message", "")
                 return f"{name} is waiting: {waiting.get('reason')} {message}".strip()

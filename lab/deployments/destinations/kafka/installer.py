@@ -14,7 +14,7 @@ from lab.adapters.kafka import Broker
 from lab.adapters.kube import NAMESPACE, Kube, label_selector
 from lab.backends.kind.installation import KAFKA_LISTENERS, wait_for_no_problem
 from lab.clusters.kind.cluster import KindCluster
-from lab.core.errors import Refused, TimedOut
+from lab.core.errors import START_OVER, Command, Refused, TimedOut
 from lab.core.progress import Progress
 from lab.deployments.deployment import Deployment
 from lab.deployments.destinations.installer import is_ready
@@ -62,7 +62,7 @@ class KafkaInstaller:
         with progress.step("Starting Kafka with the shipper's listeners", KAFKA_TIMEOUT_S):
             check = partial(self._why_not_ready, cluster, kube)
             if problem := wait_for_no_problem(cluster, check, KAFKA_TIMEOUT_S):
-                advice = "lab status; to start over: lab down && lab up"
+                advice = Command("lab status") + "; to start over: " + START_OVER
                 raise TimedOut(f"after {KAFKA_TIMEOUT_S:.0f} s waiting for Kafka", problem, advice)
 
         self._add_users_and_topics(cluster)
@@ -89,4 +89,4 @@ def _require_configurable_kafka(kube: Kube) -> None:
     mounted_secrets = [volume.get("secret", {}).get("secretName") for volume in volumes]
     if not spec["replicas"] or KAFKA_LISTENERS.name not in mounted_secrets:
         cause = "the cluster runs no Kafka, or that of an earlier version"
-        raise Refused("add listeners to Kafka", cause, "lab down && lab up")
+        raise Refused("add listeners to Kafka", cause, START_OVER)

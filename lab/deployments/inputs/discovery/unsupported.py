@@ -4,7 +4,7 @@ The lab tests a DaemonSet that reads the logs of its own node. An input may leav
 an operator or to Flux, or run its shipper in another kind of workload.
 """
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.formatting import join_with_and
 from lab.deployments.formats.text import section
 from lab.deployments.inputs.coverage.writer_logs import PODS_FOLDER
@@ -34,7 +34,7 @@ _OPERATOR_BY_API_GROUP = {
 _KINDS_WITHOUT_PODS = ("Instrumentation", "PodLogs", "DatadogMetric", "DatadogMonitor")
 """These objects belong to an operator, but say nothing about who runs the shipper."""
 _WRAPPER_KINDS = (("helm.toolkit.fluxcd.io", "HelmRelease"), ("argoproj.io", "Application"))
-_EXPORT_COMMAND = (
+_EXPORT_COMMAND = Command(
     "kubectl --namespace NAME get daemonset,configmap,secret -o yaml | lab shipper test -"
 )
 
@@ -47,7 +47,7 @@ def operator_error(draft: Draft) -> Refused | None:
         operator = _OPERATOR_BY_API_GROUP.get(group) or _OPERATOR_BY_API_GROUP.get(group_and_kind)
         if operator and item["kind"] not in _KINDS_WITHOUT_PODS:
             cause = f"the {title(item)} needs {operator}, and operators are not supported"
-            advice = f"give what the operator has created: {_EXPORT_COMMAND}"
+            advice = "give what the operator has created: " + _EXPORT_COMMAND
             return Refused(f"use {draft.label}", cause, advice)
     return None
 
@@ -68,7 +68,8 @@ def _explain_wrapper(draft: Draft) -> tuple[str, str] | None:
     for item in (*named_like_shipper, *draft.objects):
         if _api_group(item) == "kustomize.toolkit.fluxcd.io":
             folder = section(item, "spec").get("path", ".")
-            advice = f"give that folder, from the repository's root: lab shipper test {folder}"
+            command = Command(f"lab shipper test {folder}")
+            advice = "give that folder, from the repository's root: " + command
             return f"Flux's {title(item)} only points to a folder", advice
         if (_api_group(item), item["kind"]) in _WRAPPER_KINDS:
             cause = f"it has no shipper of its own, but the {title(item)} may install one"
@@ -117,4 +118,4 @@ def _explain_absence(draft: Draft) -> tuple[str, str]:
     cause = f"it has no DaemonSet, only {join_with_and(kinds)}"
     if draft.kind == "chart":
         return cause, "turn the DaemonSet on in the values"
-    return cause, f"add the shipper's DaemonSet, for example: {_EXPORT_COMMAND}"
+    return cause, "add the shipper's DaemonSet, for example: " + _EXPORT_COMMAND

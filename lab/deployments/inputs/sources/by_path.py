@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core import paths
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.table import FORMATS, formats_of_config
 from lab.deployments.formats.text import TextFile, section
 from lab.deployments.formats.yaml_files import yaml_tree
@@ -120,8 +120,8 @@ def _read_file(file: TextFile, path: Path, renderer: Renderer, *, deployment_nam
     _refuse_chart_options(renderer)
     if _is_values_file(file):
         cause = "it has the values of a Helm chart, and the chart is missing"
-        advice = (
-            f"name the chart as for helm: lab shipper test REPO/CHART -f {renderer.wrapper_path}"
+        advice = "name the chart as for helm: " + Command(
+            f"lab shipper test REPO/CHART -f {renderer.wrapper_path}"
         )
         raise Refused(f"use {file.label}", cause, advice)
     return wrap_config(
@@ -205,8 +205,8 @@ def _read_manifest_file(file: TextFile, path: Path, renderer: Renderer) -> Draft
     try:
         rendered = render_kustomization(path.parent, shown_path(path.parent), renderer)
     except Refused as error:
-        command = f"lab shipper test - < {shlex.quote(file.label)}"
-        advice = f"{error.next_step}; or test the file without its kustomization: {command}"
+        command = Command(f"lab shipper test - < {shlex.quote(file.label)}")
+        advice = error.next_step + "; or test the file without its kustomization: " + command
         raise Refused(error.tried, error.cause, advice) from None
     return _read_manifests([rendered], file.label, renderer, wrapper_names)
 
@@ -242,8 +242,8 @@ def _refuse_chart_options(renderer: Renderer) -> None:
     """Refuse the options that apply only to a chart, for an input that has none."""
     name = renderer.wrapper_path
     if renderer.user_chart:  # The user has written `CHART -f NAME`, as if NAME were a wrapper.
-        advice = f"give it alone: lab shipper test {shlex.quote(name)}"
-        raise Refused(f"use {name} as values", "it installs no Helm chart", advice)
+        alone = "give it alone: " + Command(f"lab shipper test {shlex.quote(name)}")
+        raise Refused(f"use {name} as values", "it installs no Helm chart", alone)
     if renderer.user_values or renderer.user_input.version:
         subject = "values files are" if renderer.user_values else "a version is"
         advice = "give the chart's folder, its archive, REPO/NAME or oci://..."

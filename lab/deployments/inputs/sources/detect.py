@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from lab.core import paths
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.formatting import join_with_and
 from lab.deployments.formats.text import TextFile, section
 from lab.deployments.inputs.objects.draft import Draft
@@ -135,7 +135,7 @@ def _refuse_unusable_files(extra: ExtraFiles, chart: str | None) -> None:
     if len(extra.wrappers) > wrappers_max:
         name = extra.wrappers[-1]
         cause = f"{name} installs a chart itself, and -f takes one such file, after a chart"
-        advice = f"give it alone, or its kustomization: lab shipper test {name}"
+        advice = "give it alone, or its kustomization: " + Command(f"lab shipper test {name}")
         raise Refused(f"use {name} as values", cause, advice)
     for file in extra.values:
         refuse_if_fleet_bundle(file, chart or "")
@@ -147,7 +147,7 @@ def _checked_objects(manifests: Sequence[TextFile]) -> list[tuple[str, Object]]:
     for label, item in objects:
         if item["kind"] == "DaemonSet":
             cause = "it has Kubernetes objects with a DaemonSet"
-            advice = f"give it alone: lab shipper test {label}"
+            advice = "give it alone: " + Command(f"lab shipper test {label}")
             raise Refused(f"use {label} as values", cause, advice)
     return objects
 

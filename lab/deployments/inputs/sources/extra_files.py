@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from lab.core import paths
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile
 from lab.deployments.formats.yaml_files import yaml_tree
 from lab.deployments.inputs.sources import other_languages, overlay
@@ -80,11 +80,12 @@ def _refuse_unless_yaml(file: TextFile, path: Path) -> None:
     if has_yaml_suffix or _is_yaml_mapping_or_empty(file):
         return
 
+    from_file = f"--from-file={shlex.quote(file.label)}"
     raise Refused(
         f"use -f {file.label}",
         "-f takes a chart's values or Kubernetes objects, and this file has neither",
-        "if the shipper mounts it, give the manifest of its ConfigMap, as from: kubectl create "
-        f"configmap NAME --from-file={shlex.quote(file.label)} --dry-run=client -o yaml",
+        "if the shipper mounts it, give the manifest of its ConfigMap, as from: "
+        + Command(f"kubectl create configmap NAME {from_file} --dry-run=client -o yaml"),
     )
 
 

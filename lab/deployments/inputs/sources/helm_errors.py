@@ -4,6 +4,7 @@ Helm's errors can quote the values, so everything that may be a secret is remove
 """
 
 import re
+from functools import partial
 from pathlib import Path
 
 from lab.core.credentials import (
@@ -12,19 +13,22 @@ from lab.core.credentials import (
     possible_secrets,
     without_login,
 )
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused, edit_message
 from lab.core.redaction import redact_log
 from lab.deployments.formats.yaml_files import yaml_config, yaml_documents
 from lab.deployments.inputs.sources.manifests import shown_path
 from lab.deployments.inputs.sources.release import Release
 
 _ADVICE_BY_PHRASE = {
-    "missing in charts/": "download the chart's dependencies: helm dependency update {chart}",
-    "Error: repo ": "correct the path, or add the chart's repository: helm repo add NAME URL",
+    "missing in charts/": "download the chart's dependencies: "
+    + Command("helm dependency update {chart}"),
+    "Error: repo ": "correct the path, or add the chart's repository: "
+    + Command("helm repo add NAME URL"),
     "invalid release name": (
         "give the release a valid name; the lab does not fill in the placeholders of other tools"
     ),
-    "schema": "correct these values; the chart lists its own: helm show values {chart}",
+    "schema": "correct these values; the chart lists its own: "
+    + Command("helm show values {chart}"),
 }
 _DOWNLOAD_ERROR = re.compile(
     r"chart repository|failed to (?:perform|fetch|download|do request)|not found in|dial tcp"
@@ -45,7 +49,7 @@ def helm_error(release: Release, stderr: str) -> Refused:
     message = redact_log(message, _secrets_of(release))
 
     # The advice quotes no values, but the chart's URL may have a login there too.
-    advice = without_login(_advice_for(release, stderr))
+    advice = edit_message(without_login, _advice_for(release, stderr))
     return Refused(f"render {release.label}", f"helm: {without_login(message)}", advice)
 
 
@@ -89,5 +93,5 @@ def _advice_for(release: Release, stderr: str) -> str:
     chart = shown_path(Path(release.chart)) if release.is_local else release.chart
     for phrase, advice in _ADVICE_BY_PHRASE.items():
         if phrase in stderr:
-            return advice.format(chart=chart)
+            return edit_message(partial(str.format, chart=chart), advice)
     return "correct the values or the chart"

@@ -14,7 +14,7 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.deployment import InputKind
 from lab.deployments.formats.text import TextFile, decode, listed, section
 from lab.deployments.formats.yaml_files import yaml_documents
@@ -49,7 +49,7 @@ def read_text_file(path: Path, label: str, bytes_max: int = INPUT_BYTES_MAX) -> 
 def read_standard_input() -> TextFile:
     """Read standard input. The result is kept, because a command may load its input again."""
     if sys.stdin is None or sys.stdin.isatty():
-        advice = "helm template NAME CHART | lab shipper test -"
+        advice = Command("helm template NAME CHART | lab shipper test -")
         raise Refused("read standard input", "nothing is piped into it", advice)
 
     raw = sys.stdin.buffer.read(INPUT_BYTES_MAX + 1)  # The extra byte reveals a larger input.

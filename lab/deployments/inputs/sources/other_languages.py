@@ -5,7 +5,7 @@ Such a file would otherwise be refused as invalid YAML, with advice that does no
 
 import re
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile
 from lab.deployments.inputs.sources.manifests import has_objects
 
@@ -24,7 +24,9 @@ _LANGUAGE_BY_SUFFIX = {
 }
 """Pulumi and cdk8s describe deployments in TypeScript, Python or Go."""
 
-_CHART_ADVICE = "give the chart with its values: lab shipper test REPO/CHART -f values.yaml"
+_CHART_ADVICE = "give the chart with its values: " + Command(
+    "lab shipper test REPO/CHART -f values.yaml"
+)
 
 
 def refuse_other_language(file: TextFile) -> None:
@@ -41,7 +43,9 @@ def refuse_other_language(file: TextFile) -> None:
             raise Refused(
                 f"use {file.label}",
                 f"it is written in {language}, which the lab does not read",
-                f"{_CHART_ADVICE}; or give its manifests: {command} | lab shipper test -",
+                _CHART_ADVICE
+                + "; or give its manifests: "
+                + Command(f"{command} | lab shipper test -"),
             )
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from lab.core.credentials import without_login
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile, listed, section, sections
 from lab.deployments.inputs.sources import manifests
 from lab.deployments.inputs.sources.manifests import read_text_file, shown_path
@@ -55,8 +55,9 @@ def render_application(item: Object, renderer: Renderer) -> list[TextFile]:
     name = section(item, "metadata").get("name")
     if item["kind"] == "ApplicationSet":
         command = f"argocd appset generate {renderer.wrapper_path} -o yaml | lab shipper test -"
+        advice = "let Argo CD run them: " + Command(command)
         cause = "the lab does not run its generators"
-        raise Refused(f"use the ApplicationSet {name}", cause, f"let Argo CD run them: {command}")
+        raise Refused(f"use the ApplicationSet {name}", cause, advice)
 
     application = Application.read(item, f"the Application {name}")
     sources = _sources_with_objects(application)

@@ -13,7 +13,7 @@ from typing import Any
 from pydantic import Field
 
 from lab.core.credentials import without_login
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.inputs.wrappers.fields import Fields, Metadata
 
 
@@ -97,7 +97,7 @@ class Application(Fields):
     def refusal(self, cause: str) -> Refused:
         """Return the error for something that only Argo CD itself can render."""
         command = f"argocd app manifests {self.metadata.name} | lab shipper test -"
-        return Refused(f"use {self.label}", cause, f"let Argo CD render it: {command}")
+        return Refused(f"use {self.label}", cause, "let Argo CD render it: " + Command(command))
 
     def expand_variables(self, text: str) -> str:
         """Replace $ARGOCD_APP_NAME and $ARGOCD_APP_NAMESPACE, which may also have braces."""

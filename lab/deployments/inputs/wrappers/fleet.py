@@ -9,7 +9,7 @@ import shlex
 from typing import Any
 
 from lab.core.credentials import without_login
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile, listed, section
 from lab.deployments.formats.yaml_files import yaml_documents
 
@@ -26,10 +26,8 @@ def refuse_if_fleet_bundle(file: TextFile, user_chart: str = "") -> None:
     bundle = section(documents[0]) if documents else {}
     if section(bundle, "helm"):
         cause = "it is a bundle of Rancher Fleet, which the lab does not read"
-        advice = (
-            f"give its chart and its values: {_equivalent_command(bundle, file.label, user_chart)}"
-        )
-        raise Refused(f"use {file.label}", cause, advice)
+        command = Command(_equivalent_command(bundle, file.label, user_chart))
+        raise Refused(f"use {file.label}", cause, "give its chart and its values: " + command)
 
 
 def _equivalent_command(bundle: dict[str, Any], path: str, user_chart: str) -> str:

@@ -12,7 +12,7 @@ import base64
 from dataclasses import dataclass
 
 from lab.core.credentials import possible_secrets
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.redaction import CREDENTIAL_NAME
 from lab.deployments.formats.text import decode, section
 from lab.deployments.formats.yaml_files import yaml_config
@@ -130,7 +130,7 @@ class ValuesLoader:
         if self.renderer.user_chart:
             original_arguments = f"{self.renderer.user_input.path} -f {original_arguments}"
         cause = f"it takes values from {reference.label}, and {reason}"
-        advice = f"lab shipper test {original_arguments} -f <({command})"
+        advice = Command(f"lab shipper test {original_arguments} -f <({command})")
         return Refused(f"use {self.release.label}", cause, advice)
 
 

@@ -14,7 +14,7 @@ from pydantic import Field
 
 from lab.adapters import shell
 from lab.core.credentials import without_login
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile, section
 from lab.deployments.formats.yaml_files import yaml_documents
 from lab.deployments.inputs.sources.manifests import RENDER_TIMEOUT_S, read_text_file, shown_path
@@ -124,7 +124,7 @@ def _build_release(chosen: Candidate[_ListedRelease], path: Path, renderer: Rend
     state_file, raw = chosen.content
     label = f"the release {chosen.name} in {renderer.wrapper_path}"
     command = f"helmfile --file {shown_path(path)} --selector name={chosen.name} template"
-    advice = f"let helmfile render it: {command} | lab shipper test -"
+    advice = "let helmfile render it: " + Command(f"{command} | lab shipper test -")
     for field in _UNSUPPORTED_FIELDS:
         if raw.get(field):
             raise Refused(f"use {label}", f"the lab does not apply its {field}", advice)
@@ -166,8 +166,8 @@ def _run_helmfile_build(path: Path, renderer: Renderer) -> list[_StateFile]:
         raise Refused(
             f"use {name}",
             "it has templates or includes, and the program helmfile is not installed",
-            "install it (https://helmfile.readthedocs.io), "
-            f"or give the output of: helmfile --file {name} template",
+            "install it (https://helmfile.readthedocs.io), or give the output of: "
+            + Command(f"helmfile --file {name} template"),
         )
 
     argv = [str(program), f"--file={path}", f"--helm-binary={renderer.find_helm()}", "--quiet"]

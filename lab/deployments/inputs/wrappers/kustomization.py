@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from lab.adapters import shell
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.trees import strings
 from lab.deployments.formats.text import TextFile, listed, section, sections
 from lab.deployments.formats.yaml_files import yaml_documents
@@ -40,7 +40,7 @@ def render_kustomization(folder: Path, label: str, renderer: Renderer) -> TextFi
 
     has_charts = any(tree.get("helmCharts") for tree in trees.values())
     if not has_charts and not overlay.replaced_files():
-        advice = f"see the whole message: kubectl kustomize {label}"
+        advice = "see the whole message: " + Command(f"kubectl kustomize {label}")
         return _kustomize(folder, label, advice, renderer)
 
     rendered = render_charts(trees, renderer) if has_charts else {}
@@ -48,7 +48,7 @@ def render_kustomization(folder: Path, label: str, renderer: Renderer) -> TextFi
         root = Path(temporary).resolve()
         for file, tree in trees.items():
             _copy_kustomization(file, tree, rendered.get(file, []), root)
-        advice = f"see the whole message: kustomize build --enable-helm {label}"
+        advice = "see the whole message: " + Command(f"kustomize build --enable-helm {label}")
         return _kustomize(
             _path_in_copy(root, folder), label, advice, renderer, hidden_prefix=str(root)
         )

@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile, listed, section
 from lab.deployments.formats.yaml_files import yaml_documents
 from lab.deployments.inputs.sources import overlay
@@ -221,5 +221,6 @@ def _read_values_file(folder: Path, label: str, renderer: Renderer, name: str) -
     if "://" in name:
         cause = "one of its values files is a URL, which the lab does not read"
         command = f"kustomize build --enable-helm {renderer.wrapper_path} | lab shipper test -"
-        raise Refused(f"use the chart {label}", cause, f"let kustomize render it: {command}")
+        advice = "let kustomize render it: " + Command(command)
+        raise Refused(f"use the chart {label}", cause, advice)
     return read_text_file(folder / name, shown_path(folder / name))

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from lab.core.credentials import without_login
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.deployments.formats.text import TextFile
 from lab.deployments.inputs.objects.draft import Draft, dns_label
 from lab.deployments.inputs.sources import chart as charts
@@ -69,7 +69,7 @@ class Renderer:
     def chart_advice(self) -> str:
         """Return the command that works without access to the wrapper's chart."""
         command = f"lab shipper test CHART -f {self.wrapper_path}"
-        return f"name the chart's folder, archive or REPO/NAME yourself: {command}"
+        return "name the chart's folder, archive or REPO/NAME yourself: " + Command(command)
 
     def new_release(self, label: str, name: str, namespace: str) -> Release:
         return Release(label, "", name, namespace, advice=self.chart_advice)

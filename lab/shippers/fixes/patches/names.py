@@ -7,7 +7,7 @@ therefore tried again under other names.
 
 from collections.abc import Callable, Iterable
 
-from lab.core.errors import Refused
+from lab.core.errors import Command, Refused
 from lab.core.formatting import join_with_and
 from lab.deployments.inputs.objects.draft import Draft, dns_label
 from lab.deployments.inputs.sources.detect import is_plain_chart
@@ -74,5 +74,5 @@ def _ask_for_names(draft: Draft, fields: list[str]) -> Refused:
     return Refused(
         f"patch {draft.label}",
         f"the patch depends on {titles}, which the input does not give",
-        f"add {options} as in your cluster; to see them: helm list --all-namespaces",
+        f"add {options} as in your cluster; to see them: " + Command("helm list --all-namespaces"),
     )

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
-from lab.core.errors import Refused
+from lab.core.errors import Refused, edit_message
 from lab.core.files import write_atomically
 from lab.core.redaction import redact
 from lab.deployments.inputs.objects.draft import Draft, secret_values
@@ -102,8 +102,8 @@ def make_patch(
         cause = redact(error.reason, secrets)
         raise Refused(f"patch {draft.label}", cause, "make the changes by hand") from None
     except Refused as error:
-        parts = [redact(text, secrets) for text in (error.tried, error.cause, error.next_step)]
-        raise Refused(*parts) from None
+        hide, parts = partial(redact, secrets=secrets), (error.tried, error.cause, error.next_step)
+        raise Refused(*(edit_message(hide, part) for part in parts)) from None
 
     files = _changed_files(edited.changes)
     return Patch(
