@@ -11,18 +11,16 @@ from pydantic import Field
 
 from lab.core.cluster import Cluster
 from lab.core.nodes import BackgroundScript
-from lab.faults.fault import Fault, Period
-from lab.faults.pause_broker import BROKER, is_broker_silent
+from lab.faults.fault import Period
+from lab.faults.pause_broker import BROKER, BrokerOutage
 
 SCRIPT_NAME = "lab-flap-broker"
 
 
-class FlapBroker(Fault):
+class FlapBroker(BrokerOutage):
     """Freeze and resume the broker in turn."""
 
     fault: Literal["flap-broker"]
-    target = "broker"
-    own_links = (0, 1)  # Kafka is away, and the logs pile up.
     title = "Kafka flapping"
 
     away_s: Period = Field(
@@ -35,14 +33,6 @@ class FlapBroker(Fault):
         description="seconds running in between; the default is enough for a burst from every "
         "logger, but not for its complete backlog",
     )
-
-    @property
-    def blast_radius(self) -> str:
-        return "the one broker, and all its clients"
-
-    @property
-    def stopped_program(self) -> str:
-        return "Kafka"
 
     def inject(self, cluster: Cluster) -> None:
         freeze = f"pkill -STOP -x {BROKER}; sleep {self.away_s:g}"
@@ -57,6 +47,3 @@ class FlapBroker(Fault):
 
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.runs(SCRIPT_NAME) or cluster.nodes.stopped([cluster.core], BROKER)
-
-    def has_effect(self, cluster: Cluster) -> bool:
-        return is_broker_silent(self, cluster)

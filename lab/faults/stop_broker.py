@@ -9,27 +9,16 @@ from signal import SIGCONT, SIGSTOP, SIGTERM
 from typing import Literal
 
 from lab.core.cluster import Cluster
-from lab.faults.fault import Fault
-from lab.faults.pause_broker import BROKER, is_broker_silent
+from lab.faults.pause_broker import BROKER, BrokerOutage
 
 RESTARTER_PROGRAM = "kafka-restarter"
 
 
-class StopBroker(Fault):
+class StopBroker(BrokerOutage):
     """Shut the broker down, and start it again with its data when the fault is healed."""
 
     fault: Literal["stop-broker"]
-    target = "broker"
-    own_links = (0, 1)  # Kafka is away, and the logs pile up.
     title = "Kafka stopped"
-
-    @property
-    def blast_radius(self) -> str:
-        return "the one broker, and all its clients"
-
-    @property
-    def stopped_program(self) -> str:
-        return "Kafka"
 
     def inject(self, cluster: Cluster) -> None:
         frozen_restarters = cluster.nodes.signal([cluster.core], RESTARTER_PROGRAM, SIGSTOP)
@@ -42,6 +31,3 @@ class StopBroker(Fault):
 
     def is_active(self, cluster: Cluster) -> bool:
         return cluster.nodes.stopped([cluster.core], RESTARTER_PROGRAM)
-
-    def has_effect(self, cluster: Cluster) -> bool:
-        return is_broker_silent(self, cluster)
