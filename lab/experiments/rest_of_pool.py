@@ -15,8 +15,9 @@ TARGET_MEMBERS = 41_000
 """About this many members came and went in Target's incident."""
 TARGET_WORKLOADS = 2_000
 """Target's cluster had about this many workloads, each with an agent."""
-LIFE_S = 10.0
-"""Chosen: the time for which the lab's pods stay on a lost node. Target did not publish it."""
+LIFE_S = 30.0
+"""Chosen, because Target did not publish it: the lab evicts a pod this long after its node fails.
+With 10 s, and so three times the rate, one lost node poisons the pool."""
 PHANTOMS_TYPICAL = 4_000
 """A poisoned server of the lab lists about this many gone members as alive."""
 
@@ -36,7 +37,7 @@ class RestOfPool(Strict):
         "0 for no stand-in",
     )
     members_per_s: Annotated[float, SIMULATED] = Field(
-        TARGET_WORKLOADS / LIFE_S,
+        round(TARGET_WORKLOADS / LIFE_S, 0),
         gt=0,
         le=1000,
         description="new members a second while all pods wait, and fewer in proportion; "

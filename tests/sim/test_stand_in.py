@@ -21,7 +21,7 @@ def platform():
 
 def stand_in(spare_cores=0.06, members=41_000):
     server = ServerList(members, spare_cores, np.random.default_rng(1))
-    return StandIn(RestOfPool(members=members), PODS, 5, server)
+    return StandIn(RestOfPool(members=members, members_per_s=200, life_s=10), PODS, 5, server)
 
 
 def changes(event, pods):
