@@ -7,7 +7,7 @@ cache gives the number of pods in each state, and also tells other probes which 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from lab.adapters.kube import KubeCollection, Object
+from lab.adapters.kube import NEEDS_KEY_ANNOTATION, KubeCollection, Object
 from lab.core.protocols import Emit, Probe, Reading
 from lab.probes.polling import SimpleProbe, missing
 from lab.probes.reflector import Reflector
@@ -30,6 +30,7 @@ class Pod:
         created_at: its creationTimestamp.
         delete_by: its deletionTimestamp, which is the end of its grace period.
         unschedulable: whether the scheduler finds no node for the pod.
+        needs_key: whether a redeployment has given its agent a gossip key that it insists on.
     """
 
     name: str
@@ -43,6 +44,7 @@ class Pod:
     created_at: str = ""
     delete_by: str = ""
     unschedulable: bool = False
+    needs_key: bool = False
 
     @property
     def has_ended(self) -> bool:
@@ -79,9 +81,10 @@ class PodWatch(Reflector):
         self.evictions = 0
 
     @property
-    def waiting_replacements(self) -> int:
-        """Return how many replacements of evicted pods have yet to become ready."""
-        return len(self._waiting_replacements)
+    def waiting_replacements(self) -> list[Pod]:
+        """Return the replacements of evicted pods that have yet to become ready."""
+        pods_by_uid = self._pods_by_uid.copy()
+        return [pod for uid, pod in pods_by_uid.items() if uid in self._waiting_replacements]
 
     def pods(self) -> list[Pod]:
         """Return all pods that the API has, including terminating ones."""
@@ -183,6 +186,7 @@ def _parse_pod(item: Object) -> Pod:
         created_at=metadata.get("creationTimestamp", ""),
         delete_by=metadata.get("deletionTimestamp", ""),
         unschedulable=any(entry.get("reason") == "Unschedulable" for entry in conditions),
+        needs_key=metadata.get("annotations", {}).get(NEEDS_KEY_ANNOTATION) == "true",
     )
 
 

@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from lab.adapters.kube import PODS
+from lab.adapters.kube import NEEDS_KEY_ANNOTATION, PODS
 from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
@@ -73,6 +73,16 @@ def test_a_second_redeployment_has_a_key_of_its_own(cluster, kube):
         keys.add(kube.secrets["gossip"]["encrypt"])
         restore_deployment(kube)
     assert len(keys - {gossip_key(1).get_secret_value()}) == 2
+
+
+@pytest.mark.parametrize(
+    ("key", "verify", "needs_key"),
+    [("new", True, "true"), ("new", False, "false"), ("unchanged", True, None)],
+)
+def test_the_new_pods_say_whether_they_need_a_key(cluster, kube, key, verify, needs_key):
+    cluster.redeployment().begin("1", key, 1.0, verify=verify)
+    annotations = kube.get(APP_PATH)["spec"]["template"]["metadata"]["annotations"]
+    assert annotations.get(NEEDS_KEY_ANNOTATION) == needs_key
 
 
 @pytest.mark.parametrize("key", ["new", "unchanged"])
