@@ -34,8 +34,8 @@ _untyped_load_kube_config: Any = load_kube_config
 
 NAMESPACE: Final = "lab"
 NAME_LABEL: Final = "app.kubernetes.io/name"
-NEEDS_KEY_ANNOTATION: Final = "cascade-lab/needs-gossip-key"
-"""This is "true" on a redeployed pod whose agent accepts only gossip with the new key."""
+REDEPLOYED_ANNOTATION: Final = "cascade-lab/redeployed"
+"""A redeployment of Consul gives this annotation to the pods that it creates."""
 FIELD_MANAGER: Final = "cascade-lab"
 """The API server records this name as the owner of the fields that the lab sets."""
 

@@ -17,14 +17,13 @@ from typing import Any, Literal
 
 from pydantic import SecretStr
 
-from lab.adapters.kube import DEPLOYMENTS, NEEDS_KEY_ANNOTATION, PODS, Kube, Object, label_selector
+from lab.adapters.kube import DEPLOYMENTS, PODS, REDEPLOYED_ANNOTATION, Kube, Object, label_selector
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, Command, LabError, Unavailable
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 from lab.platform.kube_status import is_terminating, uid_of
 
-REDEPLOYED_ANNOTATION = "cascade-lab/redeployed"
 APP_PATH = f"{DEPLOYMENTS}/app"
 SERVER_PROGRAM = "consul"
 """This process name identifies the Consul servers, because no agent runs on their node."""
@@ -50,7 +49,6 @@ class RollingRedeployment:
             if _read_deployment_mark(kube) == mark:
                 return  # This redeployment has already begun.
 
-            template = _mark_patch(mark)
             encryption, redeployments = _record_redeployment(kube)
             if key == "new":
                 key_number = 1 if encryption == "same-key-everywhere" else 1 + redeployments
@@ -60,7 +58,6 @@ class RollingRedeployment:
                     overlays.GOSSIP_CONFIG_NAME, {overlays.GOSSIP_CONFIG_FILE: content}
                 )
                 self._await_gossip_file_on_servers(kube, content, mark)
-                template["metadata"]["annotations"][NEEDS_KEY_ANNOTATION] = str(verifies).lower()
 
             if not self._cluster.nodes.signal([self._cluster.core], SERVER_PROGRAM, signal.SIGTERM):
                 cause = "no server process found"
@@ -68,7 +65,7 @@ class RollingRedeployment:
 
             limits = {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}
             strategy = {"type": "RollingUpdate", "rollingUpdate": limits}
-            spec = {"paused": False, "strategy": strategy, "template": template}
+            spec = {"paused": False, "strategy": strategy, "template": _mark_patch(mark)}
             kube.merge(APP_PATH, {"spec": spec})
 
     def is_under_way(self) -> bool:
@@ -127,9 +124,7 @@ class RollingRedeployment:
 def restore_deployment(kube: Kube) -> None:
     """Undo a redeployment's changes to the deployment, once its pods are gone. It is idempotent."""
     strategy = {"type": "Recreate", "rollingUpdate": None}
-    annotations = {REDEPLOYED_ANNOTATION: None, NEEDS_KEY_ANNOTATION: None}
-    template = {"metadata": {"annotations": annotations}}
-    spec = {"paused": None, "strategy": strategy, "template": template}
+    spec = {"paused": None, "strategy": strategy, "template": _mark_patch(None)}
     kube.merge(APP_PATH, {"spec": spec})
 
 
@@ -175,6 +170,6 @@ def _mark_of(pod: Object) -> str | None:
     return annotations.get(REDEPLOYED_ANNOTATION)
 
 
-def _mark_patch(mark: str) -> Object:
-    """Return the patch that sets the mark of a pod or pod template."""
+def _mark_patch(mark: str | None) -> Object:
+    """Return the patch that sets the mark of a pod or pod template. None removes the mark."""
     return {"metadata": {"annotations": {REDEPLOYED_ANNOTATION: mark}}}

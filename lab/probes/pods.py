@@ -7,7 +7,7 @@ cache gives the number of pods in each state, and also tells other probes which 
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from lab.adapters.kube import NEEDS_KEY_ANNOTATION, KubeCollection, Object
+from lab.adapters.kube import REDEPLOYED_ANNOTATION, KubeCollection, Object
 from lab.core.protocols import Emit, Probe, Reading
 from lab.probes.polling import SimpleProbe, missing
 from lab.probes.reflector import Reflector
@@ -30,7 +30,7 @@ class Pod:
         created_at: its creationTimestamp.
         delete_by: its deletionTimestamp, which is the end of its grace period.
         unschedulable: whether the scheduler finds no node for the pod.
-        needs_key: whether a redeployment has given its agent a gossip key that it insists on.
+        redeployed: whether the pod comes from a redeployment of Consul.
     """
 
     name: str
@@ -44,7 +44,7 @@ class Pod:
     created_at: str = ""
     delete_by: str = ""
     unschedulable: bool = False
-    needs_key: bool = False
+    redeployed: bool = False
 
     @property
     def has_ended(self) -> bool:
@@ -186,7 +186,7 @@ def _parse_pod(item: Object) -> Pod:
         created_at=metadata.get("creationTimestamp", ""),
         delete_by=metadata.get("deletionTimestamp", ""),
         unschedulable=any(entry.get("reason") == "Unschedulable" for entry in conditions),
-        needs_key=metadata.get("annotations", {}).get(NEEDS_KEY_ANNOTATION) == "true",
+        redeployed=REDEPLOYED_ANNOTATION in metadata.get("annotations", {}),
     )
 
 

@@ -2,8 +2,10 @@
 
 The stand-in's members come in proportion to the replacements of evicted pods that wait to start.
 Other waiting pods, as in a rolling update, add none: the nodes' caps suit a pool of 13 members, so
-a few hundred more would overload them on an ordinary day. Nor does a pod with a new gossip key: the
-stand-in has no key, so its members would reach just the old agents, which that pod cannot talk to.
+a few hundred more would overload them on an ordinary day.
+
+A redeployed pod adds none either, whether or not it has a new gossip key. The stand-in has no key,
+so new members would load only the servers without one, and a key would seem to cure for that alone.
 """
 
 import contextlib
@@ -74,7 +76,7 @@ class RestOfPoolWatch:
 
     def steer(self) -> None:
         """Pass on the present state, once the first replacement waits."""
-        waiting = sum(not pod.needs_key for pod in self._pod_watch.waiting_replacements)
+        waiting = sum(not pod.redeployed for pod in self._pod_watch.waiting_replacements)
         waiting_share = min(1.0, waiting / self._pods)
         if waiting_share:
             self.has_members = True

@@ -6,12 +6,12 @@ import signal
 
 import pytest
 
-from lab.adapters.kube import NEEDS_KEY_ANNOTATION, PODS
+from lab.adapters.kube import PODS, REDEPLOYED_ANNOTATION
 from lab.core.errors import LabError
 from lab.faults.redeploy_agents import RedeployAgents
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
-from lab.platform.redeploy import APP_PATH, REDEPLOYED_ANNOTATION, restore_deployment
+from lab.platform.redeploy import APP_PATH, restore_deployment
 from lab.platform.reset import reset_platform
 from tests.support.fakes import FakeProgress, silent
 
@@ -73,16 +73,6 @@ def test_a_second_redeployment_has_a_key_of_its_own(cluster, kube):
         keys.add(kube.secrets["gossip"]["encrypt"])
         restore_deployment(kube)
     assert len(keys - {gossip_key(1).get_secret_value()}) == 2
-
-
-@pytest.mark.parametrize(
-    ("key", "verify", "needs_key"),
-    [("new", True, "true"), ("new", False, "false"), ("unchanged", True, None)],
-)
-def test_the_new_pods_say_whether_they_need_a_key(cluster, kube, key, verify, needs_key):
-    cluster.redeployment().begin("1", key, 1.0, verify=verify)
-    annotations = kube.get(APP_PATH)["spec"]["template"]["metadata"]["annotations"]
-    assert annotations.get(NEEDS_KEY_ANNOTATION) == needs_key
 
 
 @pytest.mark.parametrize("key", ["new", "unchanged"])

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from probe_fakes import answers, ignore, listed, pod, sampled
 
-from lab.adapters.kube import NEEDS_KEY_ANNOTATION
+from lab.adapters.kube import REDEPLOYED_ANNOTATION
 from lab.adapters.pool_stand_in import StandInCounts
 from lab.core.errors import Unavailable
 from lab.core.reasons import ReasonCode
@@ -65,13 +65,10 @@ def test_members_come_only_while_replacements_of_evicted_pods_wait(pods, watch):
     assert watch.stand_in.shares == [0.5, 1, 0.5, 0]
 
 
-@pytest.mark.parametrize(("needs_key", "share"), [("true", 0.5), ("false", 1)])
-def test_a_replacement_with_a_new_key_brings_no_member_to_the_old_agents(
-    pods, watch, needs_key, share
-):
+@pytest.mark.parametrize(("annotations", "share"), [({REDEPLOYED_ANNOTATION: "1"}, 0.5), ({}, 1)])
+def test_a_redeployed_replacement_brings_no_member(pods, watch, annotations, share):
     evict_and_replace(pods, "a")
     pods.apply("MODIFIED", pod("b", disruption="Taint"), ignore)
-    annotations = {NEEDS_KEY_ANNOTATION: needs_key}
     pods.apply("ADDED", pod("new-b", "", "Pending", ready=False, annotations=annotations), ignore)
     watch.steer()
     assert watch.stand_in.shares == [share]
