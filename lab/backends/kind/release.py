@@ -1,7 +1,8 @@
 """Leaves the lab usable after a run, which may have made the platform collapse.
 
-A cluster that has lost nodes is marked, so that the next run recreates it. Then the lab waits until
-the app answers again. A failure here is only printed, and never hides the result of the run.
+A cluster that has lost nodes is marked, so that the next run recreates it. Consul's servers are
+restarted if their pool is still poisoned. Then the lab waits until the app answers again. A failure
+here is only printed, and never hides the result of the run.
 """
 
 from contextlib import closing, suppress
@@ -10,6 +11,7 @@ from typing import Self
 
 from lab.adapters.clock import SystemClock
 from lab.adapters.kube import Kube
+from lab.checkers.poison import PHANTOMS_MIN
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import KindCluster
 from lab.clusters.kind.group import ClusterGroup
@@ -44,6 +46,7 @@ class ClusterRelease:
         self._has_next_run = has_next_run
         self._has_started = False
         self._is_past_steady = False
+        self._is_poisoned = False
         self._lost_nodes: set[str] = set()
         self._stopped_nodes: set[str] = set()
         self._cluster_to_await: KindCluster | None = None
@@ -62,10 +65,10 @@ class ClusterRelease:
             run_lock(paths.LOCK, SystemClock()),
             prioritized(cluster),
         ):
-            await_app(self._console, cluster)
+            await_app(self._console, cluster, is_poisoned=self._is_poisoned)
 
     def observe(self, event: Event) -> None:
-        """Note which nodes the run stops on purpose, and which it loses after its steady phase."""
+        """Note the nodes that the run stops or loses, and whether its pool is poisoned."""
         self._has_started = True
         if event.kind == "phase" and event["phase"] == "steady" and event["state"] == "end":
             self._is_past_steady = True
@@ -73,6 +76,8 @@ class ClusterRelease:
             self._lost_nodes.add(event["node"])
         elif event.kind == "fault" and Effect.NODES_STOPPED in event.get("effects", ()):
             self._stopped_nodes.update(event["nodes"])
+        elif event.get("series") == "gossip_phantoms" and event["value"] is not None:
+            self._is_poisoned = event["value"] >= PHANTOMS_MIN
 
     def end_run(self, cluster: KindCluster) -> None:
         """Mark the cluster if it has collapsed, and decide whether to wait for its app."""
@@ -103,12 +108,17 @@ def lift_caps(console: LabConsole, cluster: KindCluster) -> None:
         )
 
 
-def await_app(console: LabConsole, cluster: KindCluster) -> None:
+def await_app(console: LabConsole, cluster: KindCluster, *, is_poisoned: bool = False) -> None:
     """Wait until the app answers through the balancer, or warn. The caller holds the run lock."""
     try:
-        if _are_all_nodes_running(cluster):
-            with closing(cluster.kube()) as kube:
-                _await_answer(console, cluster, kube)
+        if not _are_all_nodes_running(cluster):
+            return
+
+        # The servers of a poisoned pool often deadlock as their leader changes (consul#6852).
+        if is_poisoned:
+            _restart_consul_servers(cluster)
+        with closing(cluster.kube()) as kube:
+            _await_answer(console, cluster, kube)
     except LabError as error:
         problem = error.cause or error.tried
         advice = Command("lab status") + ", or " + START_OVER
@@ -123,11 +133,15 @@ def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None
         if not is_only_balancer_stale(cluster, kube):
             raise
 
-        # The balancer can stay stale after changes of Consul's leader. The servers restart when
-        # they are killed, and keep their data.
-        cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
+        # The balancer can stay stale after changes of Consul's leader.
+        _restart_consul_servers(cluster)
         goal = "the app to answer after a restart of Consul's servers"
         wait_until(console, cluster.clock, goal, check, CONSUL_RESTART_TIMEOUT_S)
+
+
+def _restart_consul_servers(cluster: KindCluster) -> None:
+    """Kill the servers. The kubelet starts them again, and they keep their data."""
+    cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
 
 
 def _are_all_nodes_running(cluster: KindCluster) -> bool:

@@ -187,6 +187,17 @@ def test_consuls_servers_are_restarted_once_if_only_the_balancer_stays_stale():
     assert (cluster.nodes.run.call_count, cluster.free_s) == (1, release.APP_TIMEOUT_S)
 
 
+@pytest.mark.parametrize(
+    ("phantoms", "restarts"), [((0, 2000), 1), ((2000, None), 1), ((2000, 0), 0), ((None,), 0)]
+)
+def test_consuls_servers_are_restarted_at_once_if_the_last_count_showed_poison(phantoms, restarts):
+    cluster = Collapsed()
+    cluster.core, cluster.nodes = "core", MagicMock(side_effect=cluster.nodes)
+    counts = [{"series": "gossip_phantoms", "value": count} for count in phantoms]
+    assert run(cluster, STEADY_END, *(Event(0, 0, "sample", None, count) for count in counts)) == ""
+    assert (cluster.nodes.run.call_count, cluster.free_s) == (restarts, 30)
+
+
 def test_an_app_without_pods_is_not_awaited():
     (cluster := Collapsed()).wanted = 0
     assert (run(cluster, STEADY_END), cluster.lifted_s, cluster.free_s) == ("", 1000, 0)
