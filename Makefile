@@ -54,9 +54,9 @@ status: .venv/.runtime
 cascade: .venv/.runtime
 	@$(LAB) run cascade --stop-early
 
-## incident: run the cascade with a large gossip pool until that has stayed poisoned, cure it with a new gossip key, and watch the platform recover
+## incident: run the cascade until the gossip pool has stayed poisoned, cure it with a new gossip key, and watch the platform recover
 incident: .venv/.runtime
-	@$(LAB) run incident --runbook new-gossip-key --set recovery_ends_early=true --set recovery_s=600
+	@$(LAB) run cascade --runbook new-gossip-key --set recovery_ends_early=true --set recovery_s=600
 
 ## baseline: run the same load without a fault; no link may fire
 baseline: .venv/.runtime

@@ -17,7 +17,7 @@ workload:
   watches: 2000
   requests_per_s: 4
   lines_per_request: 150
-  # The flood must outlast the grace period and the toleration. Use five times the backlog that `make cascade` chooses on your machine.
+  # The flood must outlast the grace period and the toleration. Use five times the backlog that a run of queries.yaml chooses on your machine.
   backlog_s: 5000
   through: balancer
 shape:

@@ -16,6 +16,7 @@ from urllib.parse import unquote
 import typer
 
 from lab.backends.dispatch import format_run_command
+from lab.backends.existing.consul_load import changes_without_stand_in
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.help import flag, register_command
@@ -31,7 +32,7 @@ from lab.cli.output import path_option, print_notices
 from lab.cli.sweep_commands import container_runner
 from lab.core import screen
 from lab.core.files import write_atomically
-from lab.experiments.load import read_source
+from lab.experiments.load import ExperimentSource, read_source
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, exports
 from lab.studies.edge.arguments import SHIPPER_SEARCH_RANGE, parse_search, shipper_settings
@@ -154,8 +155,7 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
 
     # The loader needs the folder only for a built-in experiment, whose name is known already.
     builtin_folder = out or _default_folder(experiment, shipper, world, target)
-    loader = ExperimentLoader(source, settings)
-    loader = loader.with_stored_experiments(plan, parse_variants((), plan.arms), builtin_folder)
+    loader = _experiment_loader(source, plan, builtin_folder, existing_cluster=target is not None)
     spec = parse_search(plan, loader, at_least)
     _refuse_unsupported_range(spec, world, existing_cluster=target is not None)
 
@@ -178,6 +178,14 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
     if as_json:
         typer.echo((folder / "edge.json").read_text(encoding="utf-8"), nl=False)
     _exit_unless_passed(spec, results)
+
+
+def _experiment_loader(
+    source: ExperimentSource, plan: StudyPlan, folder: Path, *, existing_cluster: bool
+) -> ExperimentLoader:
+    cluster_changes = changes_without_stand_in(source) if existing_cluster else []
+    loader = ExperimentLoader(source, [*cluster_changes, *plan.changes])
+    return loader.with_stored_experiments(plan, parse_variants((), plan.arms), folder)
 
 
 def _run_search(

@@ -1,4 +1,4 @@
-"""Runs `lab` on a stand-in for a core that does busy work three times as fast: `python -m tests.cluster.fast_cpu run cascade`.
+"""Runs `lab` on a stand-in for a core that does busy work three times as fast: `python -m tests.cluster.fast_cpu run docs/lessons/queries.yaml`.
 
 The idle use stays the same, and so do the caps. The two kinds of busy work that the lab chooses shrink to a third:
 

@@ -20,7 +20,6 @@ from lab.checkers.series import (
     peak_value,
     samples_after_steady,
     series_percentile,
-    steady_values,
 )
 from lab.clusters.kind import bring_up
 from lab.clusters.kind.cluster import open_main
@@ -109,11 +108,8 @@ def test_the_platform_collapses(cascade):
 def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     folder = cascade.only_run()
     history, cluster = History.read(folder / "history.jsonl"), open_main()
-    times, experiment = RunTimes.from_history(history), history.header["experiment"]
+    times = RunTimes.from_history(history)
     assert times is not None
-    assert steady_values(history.samples("consul_open_queries"), times)[-1] == pytest.approx(
-        experiment["workload"]["watches"], rel=0.1
-    )
     assert history.targets("pods_cpu_weight") == sorted(cluster.app_nodes)
     assert speed.reference_settings(history)
     assert has_enough_samples(samples_after_steady(history.samples(speed.SERIES), times))
@@ -122,6 +118,15 @@ def test_the_cascade_measures_what_its_verdict_rests_on(cascade):
     assert series_percentile(weights, 0.5) == pytest.approx(CASCADE_WEIGHTS[PODS_SLICE], rel=0.01)
     assert list(history.events_of("cpu_weight")) == []
     assert list(history.events_of("cpu_setting")) == []
+
+
+def test_the_pool_is_poisoned_by_a_cheap_stand_in_and_no_server_is_killed(cascade):
+    folder = cascade.only_run()
+    history = History.read(folder / "history.jsonl")
+    assert verdict(folder)["links"][5]["evidence"]["poisoned_at_s"] is not None
+    assert series_percentile(history.samples("stand_in_cpu_cores"), 0.99) < 0.15
+    assert peak_value(history.samples("stand_in_memory_bytes")) < 100e6
+    assert history.first_event("service_exit", reason="OOMKilled") is None
 
 
 def test_the_cascade_leaves_a_usable_lab(cascade):
@@ -161,25 +166,10 @@ def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, ca
     assert compared["links"][3]["fired_at_s"] == verdict(collapsed)["links"][3]["fired_at_s"]
 
 
-@pytest.fixture(scope="module")
-def incident(workdir):
+def test_a_new_gossip_key_ends_the_incident(workdir):
     settings = ["--set", "recovery_ends_early=true", "--set", "recovery_s=600"]
-    return run_command(
-        workdir, "incident", "run", "incident", "--runbook=new-gossip-key", *settings
-    )
-
-
-def test_the_pool_is_poisoned_by_a_cheap_stand_in_and_no_server_is_killed(incident):
-    folder = incident.only_run()
-    history = History.read(folder / "history.jsonl")
-    assert verdict(folder)["links"][5]["evidence"]["poisoned_at_s"] is not None
-    assert series_percentile(history.samples("stand_in_cpu_cores"), 0.99) < 0.15
-    assert peak_value(history.samples("stand_in_memory_bytes")) < 100e6
-    assert history.first_event("service_exit", reason="OOMKilled") is None
-
-
-def test_a_new_gossip_key_ends_the_incident(incident):
-    found = verdict(incident.only_run())
+    run = run_command(workdir, "incident", "run", "cascade", "--runbook=new-gossip-key", *settings)
+    found = verdict(run.only_run())
     assert 5 in found["links"][10]["evidence"]["still_out"]
     assert found["recovery"]["status"] == "recovered", found["recovery"]["reason"]
 

@@ -40,6 +40,7 @@ SHORT = (
     "metastable_after_s=5",
 )
 REMEDIES = ("consul.encryption=on", "vault.storage=raft", "workload.shipper=rsyslog")
+REMEDIES += ("rest_of_pool.members=0",)  # The stand-in has no key.
 SERVERS = ("pkill", "-f", "^consul agent .*server[.]hcl")
 COMPONENT = """apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component

@@ -24,6 +24,7 @@ from lab.sim.chain.platform import ClusterSetup, Platform, PlatformLoad
 from lab.sim.chain.pods import EVICTED, FREE_ROW, PENDING, REMOVING, RUNNING, STOPPING, Pods
 from lab.sim.chain.world import simulate
 from lab.sim.fit.store import builtin_calibration_path, load_calibration
+from tests.support.lessons import QUERIES_CASCADE
 
 pytestmark = pytest.mark.slow
 
@@ -250,7 +251,7 @@ def test_a_simulated_baseline_holds_as_expected() -> None:
 
 
 @pytest.mark.parametrize("seed", [20190115, 1, 2, 3, 4, 10])
-@pytest.mark.parametrize("name", ["cascade", "incident"])
+@pytest.mark.parametrize("name", ["cascade", QUERIES_CASCADE], ids=["stand-in", "queries"])
 def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_eviction(
     name: str, seed: int
 ) -> None:
@@ -269,7 +270,7 @@ def test_a_simulated_cascade_fires_its_links_and_consul_fails_after_the_first_ev
 def test_users_requests_fail_with_the_balancer(changes: tuple[str, ...]) -> None:
     """With a shared service and the usual weight, only one node is lost, so the balancer keeps answering."""
     limit = "limits=[{name: errors, series: requests_failed_ratio, max: 1 %}]"
-    history, verdict = simulated("cascade", 20190115, limit, *changes)
+    history, verdict = simulated(QUERIES_CASCADE, 20190115, limit, *changes)
     unanswered_s = sum(sample.value is None for sample in history.samples("lb_answer_ms"))
     assert verdict.requests.failed == pytest.approx(
         unanswered_s * load_experiment("cascade").workload.requests_per_s, rel=0.1
@@ -284,15 +285,17 @@ def test_each_measured_weight_fires_the_links_of_containers_in_four_of_five_seed
             row["fired_links"] for row in csv.DictReader(file) if row["pods_weight"] == weight
         }
 
-    verdicts = [judged("cascade", seed, f"shape.pods_weight={weight}") for seed in range(1, 6)]
+    verdicts = [
+        judged(QUERIES_CASCADE, seed, f"shape.pods_weight={weight}") for seed in range(1, 6)
+    ]
     found = [" ".join(map(str, fired(verdict))) for verdict in verdicts]
     assert found.count(links) >= 4, found
 
 
 def test_with_the_default_cap_period_a_starved_kubelet_keeps_its_node_for_longer() -> None:
     """On containers, the first node was lost 96 s after Kafka's return instead of 20 s."""
-    usual = fired(judged("cascade", 1))
-    short_period = fired(judged("cascade", 1, "shape.cap_period_s=0.1"))
+    usual = fired(judged(QUERIES_CASCADE, 1))
+    short_period = fired(judged(QUERIES_CASCADE, 1, "shape.cap_period_s=0.1"))
     assert short_period[3] > usual[3] + 20
 
 
@@ -306,23 +309,23 @@ def test_a_simulated_log_burst_is_as_expected(name: str) -> None:
 
 
 def test_without_blocking_queries_the_nodes_are_lost_but_vault_and_the_deploys_work() -> None:
-    assert fired(judged("cascade", 1, "workload.watches=0")).keys() & {3, 4, 7, 9} == {3, 4}
+    assert fired(judged(QUERIES_CASCADE, 1, "workload.watches=0")).keys() & {3, 4, 7, 9} == {3, 4}
 
 
 def test_the_stand_in_poisons_the_pool_and_without_it_vault_and_the_deploys_work() -> None:
-    history, verdict = simulated("incident", 1)
+    history, verdict = simulated("cascade", 1)
     assert verdict.link(5).evidence["poisoned_at_s"] == fired(verdict)[5]
     assert 10 in fired(verdict)
     assert len(history.targets("gossip_deaths_dropped")) == 1 + 5  # The servers, and each node
 
-    assert fired(judged("incident", 1, "rest_of_pool.members=0")).keys() & {3, 4, 7, 9} == {3, 4}
+    assert fired(judged("cascade", 1, "rest_of_pool.members=0")).keys() & {3, 4, 7, 9} == {3, 4}
 
 
 @pytest.mark.parametrize(
     ("fix", "links"), [("kubelet-weight", {0, 1}), ("no-eviction", {0, 1, 2, 3})]
 )
 def test_a_fix_that_prevents_evictions_adds_no_member(fix: str, links: set[int]) -> None:
-    history, verdict = simulated("incident", 1, *FIXES[fix].settings)
+    history, verdict = simulated("cascade", 1, *FIXES[fix].settings)
     assert fired(verdict).keys() == links
     assert history.samples("stand_in_members_total")[-1].value == 0
 
@@ -332,7 +335,7 @@ def test_a_fix_that_prevents_evictions_adds_no_member(fix: str, links: set[int])
     [([], 380), (["workload.drain_s=110"], 600), (["workload.backlog_s=500"], 500)],
 )
 def test_the_backlog_follows_the_time_to_drain_unless_it_is_set(changes, backlog_s) -> None:
-    assert with_sized_backlog(load_experiment("incident", changes)).workload.backlog_s == backlog_s
+    assert with_sized_backlog(load_experiment("cascade", changes)).workload.backlog_s == backlog_s
 
 
 def test_a_longer_grace_period_keeps_the_nodes() -> None:
@@ -367,11 +370,13 @@ def test_an_ordinary_day_holds_while_the_oldest_pods_are_replaced_one_at_a_time(
 
 
 def test_with_one_service_for_all_queries_a_replaced_pod_takes_vault_down() -> None:
-    assert 7 in fired(judged("ordinary-day", 1, "workload.services=shared"))
+    assert 7 in fired(
+        judged("ordinary-day", 1, "workload.services=shared", "workload.watches=2000")
+    )
 
 
 def test_a_cascade_with_a_shared_service_says_that_its_order_is_not_that_of_containers() -> None:
-    verdict = judged("cascade", 1, "workload.services=shared", "recovery_s=60")
+    verdict = judged(QUERIES_CASCADE, 1, "workload.services=shared", "recovery_s=60")
     assert any("before the first eviction" in warning for warning in verdict.warnings)
 
 

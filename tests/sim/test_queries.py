@@ -8,6 +8,7 @@ from lab.sim.chain.parameters import Costs
 from lab.sim.chain.plan import RunPlan
 from lab.sim.chain.queries import WorkloadQueries, answer_rate_per_s, create_queries
 from lab.sim.chain.workloads import FAILED, LEFT, NOT_SERVING, SERVING, WorkloadServices
+from tests.support.lessons import QUERIES_CASCADE
 
 
 def three_services() -> WorkloadServices:
@@ -85,7 +86,7 @@ def test_a_waiting_query_is_not_woken_twice_and_a_login_waits_less_if_the_queue_
 
 
 def rate(*changes: str) -> float:
-    return answer_rate_per_s(load_experiment("cascade", changes), Costs())
+    return answer_rate_per_s(load_experiment(QUERIES_CASCADE, changes), Costs())
 
 
 def test_the_servers_cap_limits_their_answers() -> None:
@@ -101,7 +102,7 @@ def test_the_servers_cap_limits_their_answers() -> None:
 
 
 def test_services_and_the_servers_cpu_grow_with_the_agents() -> None:
-    experiments = (load_experiment("cascade", changes) for changes in ([], ["agents=100"]))
+    experiments = (load_experiment(QUERIES_CASCADE, changes) for changes in ([], ["agents=100"]))
     small, large = (
         create_queries(experiment, RunPlan(experiment), Costs()) for experiment in experiments
     )

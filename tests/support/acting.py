@@ -15,6 +15,7 @@ from lab.runner.control import ControlServer
 from lab.runner.link_judge import Judgement
 from lab.runner.response import IncidentResponder
 from tests.support.fakes import FakeAgent, FakeClock, FakeCluster, FakeWatchdog
+from tests.support.lessons import QUERIES_CASCADE
 
 QUERIES = 700
 
@@ -89,10 +90,10 @@ class FakeJudge:
 
 
 class ActingRun:
-    """Runs the response of `cascade` with these settings, from the end of its steady phase at 0 s."""
+    """Runs the response of the cascade with queries and these settings, from the end of its steady phase at 0 s."""
 
     def __init__(self, folder: Path, *settings: str):
-        self.experiment = load_experiment("cascade", settings)
+        self.experiment = load_experiment(QUERIES_CASCADE, settings)
         self.clock, self.agent, self.queries = FakeClock(), PlatformAgent(), FakeQueries()
         self.cluster = FakeCluster(self.agent, self.clock)
         self.folder, self.state = folder / "run", folder / "state"

@@ -8,6 +8,7 @@ copy which has kept a built-in expectation. Any other expectation stays as it is
 from collections.abc import Sequence
 from typing import Any
 
+from lab.backends.existing.consul_load import changes_without_stand_in
 from lab.checkers.links.nodes_not_ready import LINK as NODES_NOT_READY
 from lab.experiments.coerce import coerce_to_field_types
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, read_source
@@ -22,12 +23,14 @@ def changes_for_existing_cluster(source: ExperimentSource, changes: Sequence[str
     Raises:
         Refused: the source is not YAML with fields.
     """
+    changes = [*changes_without_stand_in(source), *changes]
+
     expectation = _read_expectation(source)
     builtin_expectations = (_read_expectation(read_source(name)) for name in EXPERIMENTS)
 
     if expectation in builtin_expectations and NODES_NOT_READY.number in expectation["links"]:
         return [*EXPECT_HELD, *changes]
-    return list(changes)
+    return changes
 
 
 def _read_expectation(source: ExperimentSource) -> Any:

@@ -37,7 +37,6 @@ APP_NODES = 5
 
 # `lab up` and `lab doctor` do not know the experiment, and assume the size of `cascade`.
 CASCADE_PODS = 10
-CASCADE_QUERIES = 2000
 
 
 def needed_bytes(
@@ -45,7 +44,7 @@ def needed_bytes(
     agents_per_pod: int = 1,
     neighbour_clusters: int = 0,
     neighbour_pods: int = 0,
-    consul_load_gib: float = CASCADE_QUERIES * QUERY_GIB,
+    consul_load_gib: float = STAND_IN_GIB,
 ) -> int:
     """Return the memory that the engine's machine needs, by default for `cascade`.
 

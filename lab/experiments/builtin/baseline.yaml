@@ -16,9 +16,9 @@ metastable_after_s: 60
 workload:
   pods: 10
   services: per-pod
-  watches: 2000
   requests_per_s: 4
   lines_per_request: 150
+  drain_s: 70
   through: balancer
 
 shape:
@@ -29,6 +29,12 @@ shape:
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0
   node_grace_period_s: 20
+
+kubernetes:
+  max_skew: 3
+
+rest_of_pool:
+  members: 41000
 
 faults: []
 

@@ -9,7 +9,7 @@ seed: 20190115
 # Without the outage: lab run flood-only. To find the volume: --vary workload.flood_lines_per_s=2000,4000,7000
 steady_s: 40      # This gives 40 samples per series.
 outage_s: 40
-flood_s: 20       # The burst then adds about as many lines as the outage of cascade.
+flood_s: 20       # The burst then adds about as many lines as an outage of 10 minutes.
 recovery_s: 300
 metastable_after_s: 60
 

@@ -21,7 +21,8 @@ workload:
   watches: 2000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 4
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 110 s on any machine.
+  backlog_s: 600          # The lab adapts this to the cost of a line, so that shipping it takes drain_s on any machine.
+  drain_s: 70             # The agents' gossip takes CPU from the loggers, so the flood lasts longer.
   through: balancer
 
 shape:
@@ -32,6 +33,12 @@ shape:
   core_cap_cores: 0.3
   consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.
   node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
+
+kubernetes:
+  max_skew: 3     # Otherwise the first node that returns gets all replacements, and never starts them.
+
+rest_of_pool:
+  members: 41000  # Consul has both loads, so that shed-queries and new-gossip-key each have one to end.
 
 faults:
   - fault: pause-broker

@@ -43,5 +43,5 @@ def test_opening_the_queries_never_saturates_the_machine_for_a_lease_interval(
 
 
 def test_the_queries_are_open_before_the_kubelets_can_starve():
-    titles = "\n".join(step.title for step in prepare.steps_for(load_experiment("cascade")))
+    titles = "\n".join(step.title for step in prepare.steps_for(load_experiment("rehearsal")))
     assert titles.index("blocking queries") < titles.index("one core")

@@ -44,16 +44,14 @@ main()
 FILES = {"experiment.json", "history.jsonl", "requests.csv", "verdict.json", "report.html"}
 
 
-def simulated(
-    folder: Path, *options: str, name: str = "cascade"
-) -> subprocess.CompletedProcess[str]:
+def simulated(folder: Path, *options: str) -> subprocess.CompletedProcess[str]:
     """Simulate a run in a process of its own, in which no client of engine or cluster can be imported."""
     argv = [
         sys.executable,
         "-c",
         WITHOUT_CLIENTS,
         "run",
-        name,
+        "cascade",
         "--world",
         "sim",
         "--out",
@@ -64,20 +62,20 @@ def simulated(
     return subprocess.run(argv, capture_output=True, text=True, timeout=600, check=False)
 
 
-def made(folder: Path, *changes: str, name: str = "cascade") -> Path:
+def made(folder: Path, *changes: str) -> Path:
     """Simulate the same run in this process."""
     command = format_run_command(
-        name, [*SHORT, *(change for change in changes if not change.startswith("seed="))]
+        "cascade", [*SHORT, *(change for change in changes if not change.startswith("seed="))]
     )
     execute_job(
-        create_jobs({1: load_experiment(name, [*SHORT, *changes])}, lambda _: command)[1],
+        create_jobs({1: load_experiment("cascade", [*SHORT, *changes])}, lambda _: command)[1],
         folder,
     )
     return folder
 
 
 def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path: Path) -> None:
-    ran = simulated(tmp_path / "run", "--json", name="incident")  # Only it has all series.
+    ran = simulated(tmp_path / "run", "--json")
     assert ran.returncode in (0, 1), ran.stderr
     assert {path.name for path in (tmp_path / "run").iterdir()} == FILES
     assert "SIMULATED" in ran.stderr
@@ -95,8 +93,8 @@ def test_a_simulated_run_needs_no_client_and_leaves_the_folder_of_a_run(tmp_path
     assert "simulated: figures from a model" in page[: page.index("Hypothesis")]
     assert (
         history_sha256(tmp_path / "run")
-        == history_sha256(made(tmp_path / "here", name="incident"))
-        == history_sha256(made(tmp_path / "again", name="incident"))
+        == history_sha256(made(tmp_path / "here"))
+        == history_sha256(made(tmp_path / "again"))
     )
 
 

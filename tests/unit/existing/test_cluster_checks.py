@@ -235,12 +235,26 @@ def test_only_the_built_in_collapse_is_not_expected_of_an_existing_cluster(
     assert (experiment.expected.verdict, experiment.expected.links) == expected
 
 
+@pytest.mark.parametrize("name", ["cascade", "ordinary-day", "baseline"])
+@pytest.mark.parametrize(("changes", "queries"), [([], 2000), (["workload.watches=50"], 50)])
+def test_an_existing_cluster_gets_queries_in_place_of_a_built_in_stand_in(name, changes, queries):
+    source = read_source(name)
+    experiment = load_experiment(source, changes_for_existing_cluster(source, changes))
+    assert (experiment.rest_of_pool.members, experiment.kubernetes.max_skew) == (0, 0)
+    assert experiment.workload.watches == queries
+
+
+def test_a_stand_in_that_the_user_chose_is_not_replaced():
+    source = ExperimentSource("own.yaml", read_source("cascade").text.replace("41000", "500"))
+    experiment = load_experiment(source, changes_for_existing_cluster(source, []))
+    assert experiment.rest_of_pool.members == 500
+
+
 @pytest.mark.parametrize(
     ("name", "why"),
     [
         ("partition", "firewall"),
         ("shared-runtime", "replaces the nodes"),
-        ("incident", "the core node's network"),
         ("shared-gossip", "second cluster"),
     ],
 )
@@ -250,7 +264,7 @@ def test_experiments_that_would_change_the_nodes_are_refused(name, why):
 
 
 def test_thousands_of_pods_need_an_existing_cluster():
-    large = load_experiment("cascade", ["workload.pods=2000"])
+    large = load_experiment("cascade", ["workload.pods=2000", "rest_of_pool.members=0"])
     refuse_unsupported(large, "kind", existing_cluster=True)
     with pytest.raises(Refused, match="1 to 110"):
         refuse_unsupported(large, "kind")

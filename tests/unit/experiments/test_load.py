@@ -9,6 +9,7 @@ import pytest
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
+from tests.support.lessons import QUERIES_CASCADE
 
 CASCADE = EXPERIMENTS["log-burst"].read_text()
 
@@ -32,17 +33,20 @@ def refusal(text: str, *changes: str) -> str:
 def test_experiments_that_are_compared_differ_only_in_their_subject(
     name: str, other: str, same: set[str]
 ) -> None:
-    fields = same | {"flood_s", "metastable_after_s", "seed"}
-    one, two = (load_experiment(each) for each in (name, other))
+    fields = same | {"flood_s", "metastable_after_s", "seed", "kubernetes", "rest_of_pool"}
+    its_queries = ["workload.watches=2000"] if name == "rehearsal" else []
+    one, two = load_experiment(name), load_experiment(other, its_queries)
     of_the_fault = {} if one.faults else {"workload": {"backlog_s"}}
     assert one.model_dump(include=fields) == two.model_dump(include=fields, exclude=of_the_fault)
 
 
-def test_the_incident_differs_from_the_cascade_only_in_its_load_on_consul() -> None:
+def test_the_lessons_cascade_differs_only_in_its_load_on_consul() -> None:
     changes = ["workload.watches=2000", "workload.drain_s=110", "kubernetes.max_skew=0"]
-    incident = load_experiment("incident", [*changes, "rest_of_pool.members=0"])
+    cascade = load_experiment("cascade", [*changes, "rest_of_pool.members=0"])
     own = {"name", "title"}
-    assert incident.model_dump(exclude=own) == load_experiment("cascade").model_dump(exclude=own)
+    assert load_experiment(QUERIES_CASCADE).model_dump(exclude=own) == cascade.model_dump(
+        exclude=own
+    )
 
 
 def test_ordinary_day_has_the_platform_and_load_of_cascade() -> None:

@@ -25,7 +25,7 @@ def test_every_built_in_runbook_fits_the_rehearsal(name):
 def test_the_rehearsal_causes_the_same_incident_as_the_cascade():
     own = {"name", "title", "recovery_s", "recovery_ends_early", "recovery_stable_s", "expected"}
     assert load_experiment("rehearsal").model_dump(exclude=own) == load_experiment(
-        "cascade"
+        "cascade", ["workload.watches=2000"]
     ).model_dump(exclude=own)
 
 
@@ -39,7 +39,7 @@ def test_units_letter_case_and_windows_files_are_understood(tmp_path):
         None,
         120,
     )
-    assert load_experiment("cascade", [runbook_override([first])]).runbook == [first]
+    assert load_experiment("rehearsal", [runbook_override([first])]).runbook == [first]
 
 
 @pytest.mark.parametrize(

@@ -49,7 +49,7 @@ def test_a_field_without_traits_is_an_error() -> None:
     ],
 )
 def test_only_the_steady_load_changes_the_calibration_key(change: str, shared: bool) -> None:
-    changed = load_experiment("baseline", [change])
+    changed = load_experiment("baseline", ["rest_of_pool.members=0", change])
     assert (calibration_key(changed) == calibration_key(load_experiment("baseline"))) == shared
 
 
@@ -59,4 +59,4 @@ def test_only_the_steady_load_changes_the_calibration_key(change: str, shared: b
 )
 def test_the_simulator_refuses_fields_that_it_does_not_model(change: str) -> None:
     with pytest.raises(Refused, match=f"simulate {change.partition('=')[0]}"):
-        refuse_unsupported(load_experiment("cascade", [change]), "sim")
+        refuse_unsupported(load_experiment("cascade", ["rest_of_pool.members=0", change]), "sim")

@@ -18,6 +18,7 @@ from lab.core.units import parse_duration_s
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
 from lab.experiments.yaml_source import decode_text, parse_fields, to_plain_data
+from tests.support.lessons import QUERIES_CASCADE
 
 CASCADE = EXPERIMENTS["cascade"].read_text()
 
@@ -95,7 +96,7 @@ def test_text_stays_as_it_was_written(tmp_path: Path) -> None:
 
 def test_yaml_1_1_booleans_are_accepted_for_on_and_off(tmp_path: Path) -> None:
     (tmp_path / "mine.yaml").write_text(
-        f"{CASCADE}\nconsul: {{encryption: true}}\nrecovery_ends_early: yes\n"
+        f"{Path(QUERIES_CASCADE).read_text()}\nconsul: {{encryption: true}}\nrecovery_ends_early: yes\n"
     )
     found = load_experiment(str(tmp_path / "mine.yaml"))
     assert (found.consul.encryption, found.recovery_ends_early) == ("on", True)

@@ -42,9 +42,7 @@ def opened(run: Path) -> dict[str, str]:
 
 def main() -> None:
     state, out, old = map(Path, sys.argv[1:])
-    chosen = load_experiment(
-        "cascade", ["faults=[{fault: pause-balancer, heal_at_s: 40}]", "workload.watches=0"]
-    )
+    chosen = load_experiment("cascade", ["faults=[{fault: pause-balancer, heal_at_s: 40}]"])
     faults = [fault.model_copy(update={"heal_at_s": 0.5}) for fault in chosen.faults]
     brief = {"faults": faults, "steady_s": 0.5, "outage_s": 0.5, "flood_s": 0.2, "recovery_s": 0.2}
     parts = RunContext(FakeWorld(), SystemClock(), FakeProgress(), FakeWatchdog())

@@ -115,5 +115,7 @@ def test_changed_manifest_or_component_invalidates_the_applied_overlay(
     ],
 )
 def test_fidelity_statement_names_what_ran(changed, words):
-    assert words in " ".join(notes_for_kind(load_experiment("baseline", changed)))
+    assert words in " ".join(
+        notes_for_kind(load_experiment("baseline", ["rest_of_pool.members=0", *changed]))
+    )
     assert words not in " ".join(notes_for_kind(load_experiment("baseline")))

@@ -8,7 +8,6 @@ from machine_model import APP, LINES_PER_POD_S, ROOMY, Machine
 from lab.backends.kind import calibration
 from lab.core.errors import Aborted
 from lab.experiments.load import EXPERIMENTS, load_experiment
-from lab.experiments.time_lapse import FLOOD_S
 from lab.runner.folder import write_experiment
 from lab.sizing import corrections
 from lab.sizing.budget import DoesNotFit
@@ -17,8 +16,10 @@ from lab.sizing.corrections import Corrections
 from lab.sizing.loop import FIT_WAIT_S
 from lab.studies.shared_caps import inherit_sizing
 from tests.support import histories
+from tests.support.lessons import QUERIES_CASCADE
 
 CONTROLS = ("cascade", "ordinary-day", "baseline", "rehearsal")
+DRAIN_S = load_experiment("cascade").workload.drain_s
 
 
 def platform(experiment):
@@ -60,7 +61,9 @@ def test_the_experiments_on_cascades_platform_have_it_in_their_files():
         platform(load_experiment(name, [] if name in CONTROLS else ["shape.cap_multiple=2.4"]))
         for name in names
     ]
-    assert found == [found[0]] * len(names)
+    pods, requests_per_s, _, shape = found[0]
+    queries = [0, 0, 0, 2000, 2000, 2000, 2000, 2000]  # The first three have only the stand-in.
+    assert found == [(pods, requests_per_s, watches, shape) for watches in queries]
 
 
 @pytest.mark.parametrize(("speed", "cores"), [(1.1, 2), (2.5, 2), (1.5, ROOMY), (6, 32)])
@@ -69,8 +72,8 @@ def test_each_machine_runs_the_platform_of_the_file_and_calibrates_in_its_first_
 ):
     machine = Machine(speed=speed, cores=cores)
     assert [platform(start(machine, name=name).experiment) for name in CONTROLS] == [
-        platform(load_experiment("cascade"))
-    ] * len(CONTROLS)
+        platform(load_experiment(name)) for name in CONTROLS
+    ]
     assert (machine.calibrations, machine.extra_runs) == (1, 0)
 
 
@@ -215,20 +218,19 @@ def test_the_flood_is_planned_from_the_final_caps_and_not_from_the_use_at_the_ca
     machine.speed = later_speed
     world = start(machine)
     assert machine.calibrations == 1
-    assert flood_s(machine, world.experiment) == pytest.approx(FLOOD_S, rel=0.05)
-    assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(FLOOD_S, rel=0.02)
+    assert flood_s(machine, world.experiment) == pytest.approx(DRAIN_S, rel=0.05)
+    assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(DRAIN_S, rel=0.02)
 
 
-def test_the_incident_gets_its_shorter_flood_from_the_same_calibration(start):
-    world = start(machine := Machine(speed=1.5, cores=ROOMY), name="incident")
-    assert flood_s(machine, world.experiment) == pytest.approx(70, rel=0.05)
-    assert (machine.calibrations, machine.extra_runs) == (1, 0)
+def test_the_lessons_cascade_keeps_its_longer_flood(start):
+    world = start(machine := Machine(speed=1.5, cores=ROOMY), name=QUERIES_CASCADE)
+    assert flood_s(machine, world.experiment) == pytest.approx(110, rel=0.05)
 
 
 def test_a_lowered_multiple_gets_a_smaller_backlog_for_the_same_flood(start):
     world = start(machine := Machine(speed=0.85))
     assert world.experiment.shape.cap_multiple == 2
-    assert flood_s(machine, world.experiment) == pytest.approx(FLOOD_S, rel=0.05)
+    assert flood_s(machine, world.experiment) == pytest.approx(DRAIN_S, rel=0.05)
 
 
 def test_the_users_own_multiple_keeps_the_backlog_and_lengthens_the_planned_flood(start):
@@ -238,7 +240,7 @@ def test_the_users_own_multiple_keeps_the_backlog_and_lengthens_the_planned_floo
     assert tight.settings["sizing"]["planned_flood_s"] == pytest.approx(
         flood_s(machine, tight.experiment), rel=0.1
     )
-    assert tight.settings["sizing"]["planned_flood_s"] > 1.5 * FLOOD_S
+    assert tight.settings["sizing"]["planned_flood_s"] > 1.5 * DRAIN_S
 
 
 def test_pods_that_overfill_a_pinned_core_are_refused_however_many_cores_are_idle(start):
@@ -295,7 +297,7 @@ def test_the_flood_lasts_equally_long_on_any_machine(start, speed, work_speed, c
     experiment = start(
         machine := Machine(speed=speed, work_speed=work_speed, cores=cores)
     ).experiment
-    assert flood_s(machine, experiment) == pytest.approx(FLOOD_S, rel=0.1)
+    assert flood_s(machine, experiment) == pytest.approx(DRAIN_S, rel=0.1)
     assert experiment.outage_s == experiment.faults[0].heal_at_s >= 60
     assert experiment.outage_s == 60 or experiment.workload.backlog_s > 900, (
         "only a long backlog needs a longer pause"

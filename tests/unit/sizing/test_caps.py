@@ -9,6 +9,7 @@ from lab.experiments.load import load_experiment
 from lab.sizing.budget import CpuBudget, DoesNotFit, cores_for_caps
 from lab.sizing.caps import CpuCaps, plan_caps
 from lab.sizing.measure import CpuUse
+from tests.support.lessons import QUERIES_CASCADE
 
 BUDGET = CpuBudget(cores=1.6, app_nodes=5)
 
@@ -33,7 +34,7 @@ def test_further_control_planes_take_cores(name, cores):
 
 def test_a_neighbour_takes_its_cap_and_a_control_plane():
     assert cores_for_caps(
-        load_experiment("cascade", ["neighbour.pods=5", "neighbour.cap_cores=0.3"]), 2
+        load_experiment(QUERIES_CASCADE, ["neighbour.pods=5", "neighbour.cap_cores=0.3"]), 2
     ) == pytest.approx(1.2)
 
 

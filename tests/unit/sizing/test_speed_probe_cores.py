@@ -27,7 +27,7 @@ from lab.sizing.node_sizing import NodeSizing
 def test_each_group_of_pinned_cores_is_probed(
     start, monkeypatch, app_cpus, core_cpus, groups, probed
 ):
-    world = start(Machine())
+    world = start(Machine(), "rest_of_pool.members=0")  # Its probes would start the stand-in.
     context = SimpleNamespace(kube=None)
     monkeypatch.setattr(kind_world, "standard_probes", lambda _: [])
     monkeypatch.setattr(kind_world.observation, "probe_context", lambda *_: context)

@@ -1,26 +1,25 @@
-# yaml-language-server: $schema=../experiment.schema.json
-name: incident
-title: The cascade, in which the moved pods poison the gossip pool
+# yaml-language-server: $schema=../../lab/experiments/experiment.schema.json
+name: queries
+title: The cascade, with blocking queries as the load on Consul
 hypothesis: >-
   While Kafka is away and after it is back, nodes stay Ready, pods stay where they are, and Consul answers as fast as before.
 hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
 seed: 20190115
 
-# This is cascade with a stand-in for the rest of the pool instead of blocking queries. It saturates 2 slow cores.
-# Its control: --set rest_of_pool.members=0. Its cure: --runbook new-gossip-key
+# Unlike cascade, this has no stand-in for the rest of the pool, no max_skew, and a longer flood.
 steady_s: 30      # This gives 30 samples per series.
 outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.
 flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
-recovery_s: 420   # The balancer fails once the nodes are back and replace their pods, which can take minutes.
+recovery_s: 420   # Consul, Vault and the balancer fail once the nodes are back and replace their pods, which can take minutes.
 metastable_after_s: 60
 
 workload:
   pods: 10
   services: per-pod
+  watches: 2000           # One pod's change wakes 200 of these blocking queries.
   requests_per_s: 4
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The lab adapts this to the cost of a line, so that shipping it takes drain_s on any machine.
-  drain_s: 70             # The agents' gossip takes CPU from the loggers, so the flood lasts longer.
+  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 110 s on any machine.
   through: balancer
 
 shape:
@@ -29,14 +28,8 @@ shape:
   pods_weight: 120          # The lab's choice, so that a flood starves the kubelet. A host with 96 cores has 96 at most.
   pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
   core_cap_cores: 0.3
-  consul_cap_multiple: 3.0  # Each of Consul's servers may use this many times its CPU at rest.
+  consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.
   node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
-
-kubernetes:
-  max_skew: 3     # Otherwise the first node that returns gets all replacements, and never starts them.
-
-rest_of_pool:
-  members: 41000  # As many came and went at Target. They come while replacements of evicted pods wait to start.
 
 faults:
   - fault: pause-broker
