@@ -13,7 +13,9 @@ import pytest
 
 from lab.adapters import plain_http
 from lab.adapters.clock import SystemClock
+from lab.adapters.consul import ConsulClient
 from lab.checkers import speed
+from lab.checkers.poison import PHANTOMS_MIN
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
     has_enough_samples,
@@ -149,6 +151,10 @@ def test_the_cascade_leaves_a_usable_lab(cascade):
         10,
     )
     assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
+
+    # A pool that is still poisoned lists hundreds of gone members, and keeps the machine busy.
+    members = ConsulClient(cluster.endpoints.consul_servers).members()
+    assert list(members.values()).count("alive") < PHANTOMS_MIN
 
 
 def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, cascade):

@@ -1,10 +1,11 @@
 """Leaves the lab usable after a run, which may have made the platform collapse.
 
-A cluster that has lost nodes is marked, so that the next run recreates it. Consul's servers are
-restarted if their pool is still poisoned. Then the lab waits until the app answers again. A failure
-here is only printed, and never hides the result of the run.
+A cluster that has lost nodes is marked, so that the next run recreates it. Consul is restarted
+if its gossip pool is still poisoned. Then the lab waits until the app answers again. A failure here
+is only printed, and never hides the result of the run.
 """
 
+import signal
 from contextlib import closing, suppress
 from functools import partial
 from typing import Self
@@ -114,9 +115,10 @@ def await_app(console: LabConsole, cluster: KindCluster, *, is_poisoned: bool = 
         if not _are_all_nodes_running(cluster):
             return
 
-        # The servers of a poisoned pool often deadlock as their leader changes (consul#6852).
+        # The servers of a poisoned pool often deadlock as their leader changes (consul#6852). The
+        # agents restart at the same moment, or they would poison the restarted servers again.
         if is_poisoned:
-            _restart_consul_servers(cluster)
+            _restart_consul(cluster, list(cluster.roles))
         with closing(cluster.kube()) as kube:
             _await_answer(console, cluster, kube)
     except LabError as error:
@@ -134,14 +136,14 @@ def _await_answer(console: LabConsole, cluster: KindCluster, kube: Kube) -> None
             raise
 
         # The balancer can stay stale after changes of Consul's leader.
-        _restart_consul_servers(cluster)
+        _restart_consul(cluster, [cluster.core])
         goal = "the app to answer after a restart of Consul's servers"
         wait_until(console, cluster.clock, goal, check, CONSUL_RESTART_TIMEOUT_S)
 
 
-def _restart_consul_servers(cluster: KindCluster) -> None:
-    """Kill the servers. The kubelet starts them again, and they keep their data."""
-    cluster.nodes.run(cluster.core, ["pkill", "-KILL", "-x", "consul"])
+def _restart_consul(cluster: KindCluster, nodes: list[str]) -> None:
+    """Kill Consul in these nodes. The kubelet starts it again, and the servers keep their data."""
+    cluster.nodes.signal(nodes, "consul", signal.SIGKILL)
 
 
 def _are_all_nodes_running(cluster: KindCluster) -> bool:

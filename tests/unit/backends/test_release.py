@@ -1,6 +1,7 @@
 """Tests what is left of a kind cluster after a run, however the run ends, and what `lab status` and `lab heal` do with it."""
 
 import json
+import signal
 import threading
 from contextlib import contextmanager, nullcontext
 from types import SimpleNamespace
@@ -182,20 +183,22 @@ def test_an_app_that_does_not_return_is_a_warning_with_what_was_last_seen(broken
 def test_consuls_servers_are_restarted_once_if_only_the_balancer_stays_stale():
     cluster = Collapsed()
     cluster.core, cluster.nodes = "core", MagicMock(side_effect=cluster.nodes)
-    cluster.backends = lambda: {"new:app": cluster.nodes.run.called}
+    cluster.backends = lambda: {"new:app": cluster.nodes.signal.called}
     assert run(cluster, STEADY_END) == ""
-    assert (cluster.nodes.run.call_count, cluster.free_s) == (1, release.APP_TIMEOUT_S)
+    cluster.nodes.signal.assert_called_once_with(["core"], "consul", signal.SIGKILL)
+    assert cluster.free_s == release.APP_TIMEOUT_S
 
 
 @pytest.mark.parametrize(
     ("phantoms", "restarts"), [((0, 2000), 1), ((2000, None), 1), ((2000, 0), 0), ((None,), 0)]
 )
-def test_consuls_servers_are_restarted_at_once_if_the_last_count_showed_poison(phantoms, restarts):
+def test_all_of_consul_is_restarted_at_once_if_the_last_count_showed_poison(phantoms, restarts):
     cluster = Collapsed()
     cluster.core, cluster.nodes = "core", MagicMock(side_effect=cluster.nodes)
     counts = [{"series": "gossip_phantoms", "value": count} for count in phantoms]
     assert run(cluster, STEADY_END, *(Event(0, 0, "sample", None, count) for count in counts)) == ""
-    assert (cluster.nodes.run.call_count, cluster.free_s) == (restarts, 30)
+    assert [call.args[0] for call in cluster.nodes.signal.mock_calls] == [["a", "b"]] * restarts
+    assert cluster.free_s == 30
 
 
 def test_an_app_without_pods_is_not_awaited():
