@@ -51,7 +51,7 @@ CHART_PICTURES = {
     "cascade": {
         "chain-logs": ("kafka", "shipped", "backlog"),
         "chain-nodes": ("throttled", "lease", "strips"),
-        "chain-consul": ("pods", "members", "agents"),
+        "chain-consul": ("pods", "poison", "agents"),
         "chain-platform": ("logins", "backends", "failed"),
     },
     "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},

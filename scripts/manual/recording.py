@@ -19,7 +19,7 @@ from lab.adapters.clock import SystemClock
 from lab.results.routes import ReportSite
 from lab.results.run_index import ListedRun, RunIndex
 
-RECORDING_SPEED = 13
+RECORDING_SPEED = 15
 """Each frame of the recording is this many seconds of the run."""
 RECORDING_BYTES_MAX = 1_000_000
 FRAME_MS = 300

@@ -24,7 +24,7 @@ def run(tmp_path_factory):
         {"name": "fast reads", "series": "agent_read_ms", "max": 1},
         {"name": "few evictions", "series": "evictions_total", "max": 1000},
     ]
-    history = with_experiment(recorded("example"), limits=limits)
+    history = with_experiment(recorded("queries"), limits=limits)
     run = JudgedRun.read(histories.store(history, tmp_path_factory.mktemp("review") / "run"))
     run.write_files()
     return run

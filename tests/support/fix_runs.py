@@ -36,6 +36,6 @@ def _quiet_from(first_link, verdict):
     )
 
 
-COLLAPSE = with_failures(judge(recorded("example"), recorded_requests("example")), 230, 13)
+COLLAPSE = with_failures(judge(recorded("queries"), recorded_requests("queries")), 230, 13)
 NODES_LOST = _quiet_from(4, COLLAPSE)
 QUIET = _quiet_from(2, COLLAPSE).model_copy(update={"verdict": "held"})

@@ -68,7 +68,7 @@ def test_a_link_that_cannot_be_judged_is_not_calm():
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("run", ["example", "shared-service"])
+@pytest.mark.parametrize("run", ["queries", "shared-service"])
 def test_a_recorded_collapse_is_never_calm_before_its_last_link(run):
     history = recorded(run)
     last_s = max(link.fired_at_s or 0 for link in judge(history, None).links)

@@ -45,7 +45,7 @@ def checked(history, users, *limits):
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
-    "run", ["example", "shared-service", "quota-fix", "ordinary-day", "format-1"]
+    "run", ["example", "queries", "shared-service", "quota-fix", "ordinary-day", "format-1"]
 )
 def test_a_limit_just_above_each_figure_is_kept_and_one_just_below_is_broken(run):
     history, users, rng = (
@@ -76,7 +76,7 @@ def test_a_limit_just_above_each_figure_is_kept_and_one_just_below_is_broken(run
 
 @pytest.mark.slow
 def test_the_example_breaks_a_limit_of_10_failed_deploys_with_the_count_of_its_summary():
-    (result,) = checked(recorded("example"), None, {"series": "deploys_failed", "max": 10})
+    (result,) = checked(recorded("queries"), None, {"series": "deploys_failed", "max": 10})
     assert (result.status, result.value) == ("broken", 16)
 
 
@@ -222,7 +222,7 @@ def test_the_name_of_each_series_ends_with_its_unit():
 def test_the_table_names_the_probe_that_wrote_each_series_of_a_real_run():
     written = {
         (event["series"], event["probe"])
-        for event in recorded("example").events_of("sample")
+        for event in recorded("queries").events_of("sample")
         if event["series"] in SERIES
     }
     assert {

@@ -11,7 +11,7 @@ from tests.support.disturbances import lose_node
 from tests.support.histories import END, OUTAGE, baseline, platform
 from tests.support.recordings import recorded, recorded_requests
 
-EXAMPLE_LOST_NODES_AT_S = 235
+LOST_NODES_AT_S = 235
 
 
 def interrupted(history, at_s, requests=None):
@@ -21,15 +21,15 @@ def interrupted(history, at_s, requests=None):
     return judge(History([*events, end]), requests)
 
 
-def interrupted_example(at_s):
+def interrupted_cascade(at_s):
     """Use the run's own requests. With others, the doubt `short-load` would explain the links."""
-    return interrupted(recorded("example"), at_s, recorded_requests("example"))
+    return interrupted(recorded("queries"), at_s, recorded_requests("queries"))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("at_s", [106, 170, EXAMPLE_LOST_NODES_AT_S, 300])
+@pytest.mark.parametrize("at_s", [106, 170, LOST_NODES_AT_S, 300])
 def test_an_interrupted_cascade_is_inconclusive(at_s):
-    verdict = interrupted_example(at_s)
+    verdict = interrupted_cascade(at_s)
 
     assert exit_code_of(verdict) == 3
     assert not any("raise recovery_s" in reason for reason in verdict.reasons)
@@ -37,7 +37,7 @@ def test_an_interrupted_cascade_is_inconclusive(at_s):
 
 @pytest.mark.slow
 def test_the_links_that_fired_before_the_interrupt_still_count():
-    verdict = interrupted_example(EXAMPLE_LOST_NODES_AT_S)
+    verdict = interrupted_cascade(LOST_NODES_AT_S)
 
     assert verdict.verdict == "deviated"
     assert verdict.link(3).status == "fired"

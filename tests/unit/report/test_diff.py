@@ -331,6 +331,6 @@ def test_a_new_field_at_its_default_is_no_difference_but_a_seed_is(fields, rows)
 
 def test_the_screen_of_a_fix_has_consul_and_vault_and_no_field_of_the_judging():
     fixed = histories.baseline().asking(hypothesis_links=[3, 4], recovery_s_min=100, name="cascade")
-    text = screen_text(align_run("A", "A", recorded("example"), COLLAPSE), side("B", fixed))
+    text = screen_text(align_run("A", "A", recorded("queries"), COLLAPSE), side("B", fixed))
     assert ("Consul's p99, peak" in text, "Vault's outage" in text) == (True, True)
     assert ("hypothesis_links" in text, "recovery_s_min" in text) == (False, False)

@@ -73,7 +73,7 @@ def test_harm_to_users_is_told_with_the_failures_of_both_runs(fixed, opening):
 
 def conclusion(fixed, unfixed=COLLAPSE, *, verbose=False, **fields):
     effect = FixEffect(name="it", drawbacks=[], unfixed=[unfixed], **fields)
-    text = result_text(recorded("example"), fixed, effect, room=60, verbose=verbose)
+    text = result_text(recorded("queries"), fixed, effect, room=60, verbose=verbose)
     return " ".join(text.split())
 
 
@@ -84,18 +84,18 @@ def test_slow_requests_are_reported_although_none_failed():
     assert "not harmed" not in text
 
 
-def example_until(end_s):
+def cascade_until(end_s):
     """Return the verdict of the recorded cascade, as if its recovery phase had ended earlier."""
-    history = recorded("example")
+    history = recorded("queries")
     _, real_end_s = history.phase_span_s("recovery")
     before = [event for event in history.events if event.at_s < end_s]
     after = [event for event in history.events if event.at_s >= real_end_s]
     moved = [replace(event, at_s=event.at_s - real_end_s + end_s) for event in after]
-    return judge(renumbered(before + moved), recorded_requests("example"))
+    return judge(renumbered(before + moved), recorded_requests("queries"))
 
 
 def test_a_run_that_ends_before_the_lost_nodes_return_has_stopped_no_later_link():
-    fixed = example_until(285)
+    fixed = cascade_until(285)
     assert [fixed.link(link).status for link in range(5, 10)] == ["quiet"] * 5
     assert [effects(fixed, COLLAPSE)[link] for link in range(5, 11)] == ["unknown"] * 6
 
@@ -120,7 +120,7 @@ def test_a_doubt_about_the_run_without_the_fix_is_printed():
 
 
 def test_the_costs_begin_with_the_users_and_say_that_the_runs_differ_in_length():
-    common_time = CommonTime.of(recorded("quota-fix"), recorded("example"))
+    common_time = CommonTime.of(recorded("quota-fix"), recorded("queries"))
     text = conclusion(QUIET, common_time=common_time, caps=(None, None), verbose=True)
     rows = ["users' requests", "deploys until", "lines lost", "caps in cores", "differ in length"]
     assert sorted(rows, key=text.index) == rows
@@ -159,7 +159,7 @@ def with_lines(verdict, lost, backlog=0):
 def test_a_fix_that_loses_clearly_more_lines_than_its_control_fails(tmp_path, lost, code):
     effect = FixEffect(name="it", drawbacks=[], unfixed=[COLLAPSE])
     fixed = with_lines(QUIET, lost)
-    run = JudgedRun(tmp_path, recorded("example"), fixed).add_fix_effect(effect)
+    run = JudgedRun(tmp_path, recorded("queries"), fixed).add_fix_effect(effect)
 
     stored = Verdict.from_json((tmp_path / "verdict.json").read_text())
     assert (run.exit_code, stored.as_expected) == (code, not code)
@@ -176,7 +176,7 @@ def test_lost_lines_are_not_final_while_others_are_still_waiting():
 def test_the_stored_comparison_shows_the_caps_and_the_backlog_of_both_runs_on_the_page():
     fixed, unfixed = (
         JudgedRun(Path(), recorded("quota-fix"), QUIET),
-        JudgedRun(Path(), recorded("example"), COLLAPSE),
+        JudgedRun(Path(), recorded("queries"), COLLAPSE),
     )
     effect = FixTest.load(read_source("cascade"), [], ["broker-quota"]).effect_on_kind(
         fixed, unfixed
@@ -199,7 +199,7 @@ def test_only_a_collapse_of_the_unfixed_cascade_suggests_fixes():
     )
     others = (NODES_LOST, expecting_to_hold, COLLAPSE.model_copy(update={"experiment": "domino"}))
     assert [suggested_commands(verdict) for verdict in others] == [[], [], []]
-    page = render_report(recorded("example"), COLLAPSE)
+    page = render_report(recorded("queries"), COLLAPSE)
     assert [shlex.split(command)[4] for command, _ in suggested_commands(COLLAPSE)] == [
         "kubelet-weight",
         "broker-quota",

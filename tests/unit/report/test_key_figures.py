@@ -10,8 +10,8 @@ from lab.checkers.consul_latency import worst_p99_chart
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import peak_value, samples_after_steady
-from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.core.formatting import NBSP, number
+from lab.core.paths import project
 from lab.report.diff import page as diff
 from lab.report.diff.sides import align_run
 from lab.report.exports.junit import export_junit
@@ -38,7 +38,8 @@ def visible(page):
 
 @pytest.fixture(scope="module")
 def run():
-    return StoredRun("example", *read_and_judge(RECORDED_RUN_FOLDER))
+    """Return a cascade in which requests and deploys failed, and Vault's outage ended."""
+    return StoredRun("example", *read_and_judge(project() / "tests/data/recorded/queries"))
 
 
 @pytest.fixture(scope="module")

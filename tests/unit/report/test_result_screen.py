@@ -13,8 +13,8 @@ from tests.support.recordings import recorded
 from tests.support.screens import result_text
 
 
-def example_text(**layout):
-    return " ".join(result_text(recorded("example"), COLLAPSE, **layout).split())
+def cascade_text(**layout):
+    return " ".join(result_text(recorded("queries"), COLLAPSE, **layout).split())
 
 
 def test_the_summary_says_where_the_evicted_pods_went_and_that_none_ran():
@@ -22,22 +22,22 @@ def test_the_summary_says_where_the_evicted_pods_went_and_that_none_ran():
         "All 10 replacement pods went to worker4, the first node to return, and none of them ran "
         "before the run ended. The evicted pods kept serving until their nodes returned; then the number of "
         "serving pods fell from 10 to 0."
-    ) in example_text()
+    ) in cascade_text()
 
 
 def test_a_pod_that_waited_for_a_node_has_the_time_at_which_it_got_one():
-    history = recorded("example")
+    history = recorded("queries")
     lines = describe_losses(find_node_losses(history), IncidentClock.from_history(history).zero_s)
     assert "4 to worker4 (Pending until +122 s); 4 of these never ran" in " ".join(lines[2].split())
 
 
 def test_the_first_sentence_has_the_lost_lines():
-    assert f"{COLLAPSE.logs.lost:,} log lines" in example_text().partition(". ")[0]
+    assert f"{COLLAPSE.logs.lost:,} log lines" in cascade_text().partition(". ")[0]
 
 
 def test_the_plan_of_the_flood_and_the_evicted_replacements_need_verbose():
     for words in ("The flood was planned", "5 of their replacements"):
-        assert (words in example_text(), words in example_text(verbose=True)) == (False, True)
+        assert (words in cascade_text(), words in cascade_text(verbose=True)) == (False, True)
 
 
 def test_a_run_that_failed_says_why_below_its_headline():
@@ -49,7 +49,7 @@ def test_a_run_that_failed_says_why_below_its_headline():
 
 
 def test_the_status_line_counts_the_pods_that_still_serve_on_lost_nodes():
-    history = recorded("example")
+    history = recorded("queries")
     at_s = IncidentClock.from_history(history).zero_s + 60
     tracker = RunTracker()
     for event in history.events:
@@ -60,5 +60,5 @@ def test_the_status_line_counts_the_pods_that_still_serve_on_lost_nodes():
 
 def test_a_link_is_never_said_to_follow_one_that_fired_later():
     assert COLLAPSE.link(1).fired_at_s < COLLAPSE.link(0).fired_at_s
-    answer = explain_link(recorded("example"), COLLAPSE, 1).answer
+    answer = explain_link(recorded("queries"), COLLAPSE, 1).answer
     assert "together with link 0" in answer
