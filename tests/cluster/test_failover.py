@@ -13,7 +13,7 @@ from tests.cluster.background import EVENT_TIMEOUT_S, running_small
 from tests.cluster.command import CLEAN, status, verdict, wait_for
 from tests.cluster.cpu_limits import UNCAPPED_RUN_ENTRIES
 
-pytestmark = pytest.mark.cluster
+pytestmark = [pytest.mark.cluster, pytest.mark.long]
 
 ONE_POD_PER_NODE = ("workload.pods=5", "expected.links=[]")
 
