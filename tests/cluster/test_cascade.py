@@ -6,6 +6,7 @@ the exit codes and durations.
 
 import json
 import subprocess
+from contextlib import closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -153,8 +154,8 @@ def test_the_cascade_leaves_a_usable_lab(cascade):
     assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
 
     # A pool that is still poisoned lists hundreds of gone members, and keeps the machine busy.
-    members = ConsulClient(cluster.endpoints.consul_servers).members()
-    assert list(members.values()).count("alive") < PHANTOMS_MIN
+    with closing(ConsulClient(cluster.endpoints.consul_servers)) as consul:
+        assert list(consul.members().values()).count("alive") < PHANTOMS_MIN
 
 
 def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, cascade):
