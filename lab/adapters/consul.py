@@ -94,6 +94,11 @@ class ConsulClient:
         with self._translate_errors("ask for the leader"):
             return str(self._client.status.leader())
 
+    def peers(self) -> list[str]:
+        """Return the addresses of the servers that vote in Raft."""
+        with self._translate_errors("list the peers"):
+            return list(self._client.status.peers())
+
     def last_log_term(self) -> int:
         """Return the Raft term of a server's latest log entry.
 
@@ -122,6 +127,12 @@ class ConsulClient:
         with self._translate_errors(f"list the healthy instances of {service}"):
             _index, instances = self._client.health.service(service, passing=True)
         return {f"{entry['Node']['Node']}:{entry['Service']['ID']}" for entry in instances}
+
+    def instances(self, service: str) -> list[dict[str, Any]]:
+        """Return all instances of a service, each with its `Node`, `Service` and `Checks`."""
+        with self._translate_errors(f"list the instances of {service}"):
+            _index, instances = self._client.health.service(service)
+        return list(instances)
 
     def register(self, instance: str, service: str, address: tuple[str, int]) -> None:
         """Register an instance in the catalog, as an external deploy engine does.

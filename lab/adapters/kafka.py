@@ -74,6 +74,11 @@ class Broker:
             return False
         return True
 
+    def metadata(self, timeout_s: float) -> Any:
+        """Return the response to a metadata request, with the `brokers` and all `topics`."""
+        request = _METADATA_REQUEST(topics=None, allow_auto_topic_creation=False)
+        return self._request(request, timeout_s)
+
     def end_offset(self, topic: str, timeout_s: float) -> int:
         """Return the offset that the next message in the first partition of `topic` will get.
 

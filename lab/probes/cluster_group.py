@@ -13,6 +13,7 @@ from typing import Any
 from lab.core.nodes import Nodes
 from lab.core.protocols import Emit, Probe, Watch
 from lab.logs.tally import parse_tallies
+from lab.probes.exporters.watch import ScrapeWatch
 from lab.probes.node_health import NodeWatch
 from lab.probes.pods import Pod, PodWatch
 from lab.probes.table import ProbeContext, kubernetes_watches, standard_probes, standard_watches
@@ -24,7 +25,9 @@ ANSWERS_INTERVAL_S = 1.0
 def group_watches(contexts: Sequence[ProbeContext]) -> list[Watch]:
     """Return the watches of all clusters. Only the first has the platform's services to watch."""
     first, *further = contexts
-    watches: list[Watch] = [_NumberedWatch(watch, 1) for watch in standard_watches(first)]
+    # The standard metrics describe one cluster, so a group has none.
+    of_first = [watch for watch in standard_watches(first) if watch.name != ScrapeWatch.name]
+    watches: list[Watch] = [_NumberedWatch(watch, 1) for watch in of_first]
     for number, context in enumerate(further, start=2):
         watches += [_NumberedWatch(watch, number) for watch in kubernetes_watches(context)]
     return [*watches, AnswerWatch(first.nodes)]

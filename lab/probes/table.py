@@ -29,6 +29,10 @@ from lab.logs.table import Shipper
 from lab.probes import consul, poison, runtime
 from lab.probes.backlog import BacklogProbe
 from lab.probes.deploys import DeployProbe
+from lab.probes.exporters.kube_state import KubeState
+from lab.probes.exporters.kubelet import read_kubelet
+from lab.probes.exporters.services import read_consul, read_kafka, read_vault
+from lab.probes.exporters.watch import SCRAPE_TIMEOUT_S, ScrapeWatch, Target
 from lab.probes.gossip import MemberWatch, health_scores, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.handoff import dropped_messages
@@ -120,7 +124,40 @@ def standard_watches(context: ProbeContext) -> list[Watch]:
         watches.append(context.rest_of_pool)
     if context.topics:
         watches.append(context.shipper_watch)
-    return watches
+    return [*watches, ScrapeWatch(scrape_targets(context), context.clock)]
+
+
+def scrape_targets(context: ProbeContext) -> list[Target]:
+    """Return the targets of the standard metrics, on which `lab alerts` evaluates rules."""
+    endpoints = context.endpoints
+    has_own_namespace = any(shipper.deployed for shipper in context.shippers)
+    pods_path = "/api/v1/pods" if has_own_namespace else PODS
+    state = KubeState(context.kube, pods_path, context.lease_watches)
+
+    # A node is NotReady after 20 s, so its state is read often. That costs the node nothing.
+    labels = {"job": "kube-state-metrics", "instance": "kube-state-metrics"}
+    targets = [Target(labels, 5.0, state.read)]
+
+    if context.logging:
+        broker = Broker(context.clock, port=endpoints.kafka)
+        labels = {"job": "kafka-exporter", "instance": "kafka"}
+        targets.append(Target(labels, 10.0, partial(read_kafka, broker)))
+
+    if context.consul_and_vault:
+        servers = ConsulClient(endpoints.consul_servers, timeout_s=SCRAPE_TIMEOUT_S, keep=False)
+        labels = {"job": "consul-exporter", "instance": "consul"}
+        targets.append(Target(labels, 10.0, partial(read_consul, servers)))
+        for number in range(INSTANCE_COUNTS[context.storage]):
+            vault = VaultClient(number, endpoints, timeout_s=SCRAPE_TIMEOUT_S)
+            labels = {"job": "vault", "instance": vault.name}
+            targets.append(Target(labels, 10.0, partial(read_vault, vault)))
+
+    # Only these scrapes cost an app node CPU. Their interval is that of kube-prometheus-stack.
+    for node in context.all_nodes:
+        labels = {"job": "kubelet", "instance": node, "node": node, "metrics_path": "/metrics"}
+        read = partial(read_kubelet, node, context.kube, context.nodes, lambda: state.pods)
+        targets.append(Target(labels, 30.0, read))
+    return targets
 
 
 def kubernetes_watches(context: ProbeContext) -> list[Watch]:

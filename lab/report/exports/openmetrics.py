@@ -17,6 +17,7 @@ from prometheus_client.registry import Collector
 from lab.checkers.series import by_target
 from lab.report.exports.dashboard import DASHBOARD_FILE, stored_run_dashboard
 from lab.report.exports.metrics import metric_for_series
+from lab.report.exports.standard_metrics import standard_metrics_over_time
 from lab.report.exports.state_metrics import state_over_time
 from lab.report.exports.stored import ExportedFiles, StoredRun
 from lab.report.exports.summary_metrics import summary_metrics
@@ -69,6 +70,8 @@ def series_metrics(run: StoredRun) -> Iterator[Metric]:
     measured_series = {event["series"] for event in run.samples() if event["value"] is not None}
     for series in sorted(measured_series):
         yield _series_family(run, series, started_ms)
+
+    yield from standard_metrics_over_time(run.history.events_of("scrape"), started_ms / 1000)
 
 
 def _series_family(run: StoredRun, series: str, started_ms: int) -> Metric:

@@ -6,11 +6,14 @@ dashboard shows both.
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from datetime import datetime
 
 from prometheus_client.core import CounterMetricFamily, Metric
 
 from lab.history.history import Event
+from lab.history.scrapes import LatestScrapes
 from lab.report.exports.metrics import build_gauge, metric_for_series
+from lab.report.exports.standard_metrics import latest_standard_metrics
 from lab.report.exports.state_metrics import StateMetrics
 
 
@@ -22,6 +25,8 @@ class LiveMetrics:
         self._latest_by_series: dict[str, dict[str, float | None]] = {}
         self._missing_by_series: Counter[str] = Counter()
         self._state = StateMetrics()
+        self._scrapes = LatestScrapes()
+        self._started_s = 0.0
 
     @property
     def ended(self) -> bool:
@@ -34,6 +39,10 @@ class LiveMetrics:
             if event.kind == "run":
                 self._run_labels["experiment"] = event["experiment"]["name"]
                 self._run_labels["world"] = event.get("world") or "containers"
+                if started := event.get("started_utc"):
+                    self._started_s = datetime.fromisoformat(started).timestamp()
+            elif event.kind == "scrape":
+                self._scrapes.observe(event)
             elif event.kind == "sample":
                 self._observe_sample(event["series"], event["target"], event["value"])
 
@@ -43,6 +52,7 @@ class LiveMetrics:
         if not self.ended:
             yield from self._latest_value_metrics()
             yield self._missing_samples_metric()
+            yield from latest_standard_metrics(self._scrapes.by_target.values(), self._started_s)
 
     def _observe_sample(self, series: str, target: str, value: float | None) -> None:
         self._latest_by_series.setdefault(series, {})[target] = value

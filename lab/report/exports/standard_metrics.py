@@ -1,0 +1,52 @@
+"""Turns the scrapes of a run into metric families, for `/metrics` and the OpenMetrics export.
+
+The families have no type, as those of Prometheus' own federation, and none of the run's labels.
+"""
+
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+from operator import attrgetter
+
+from prometheus_client.core import Metric
+
+from lab.history.history import Event
+from lab.history.scrapes import Scrape, Series, read_scrapes
+
+UNDATED_INTERVAL_S_MAX = 10.0
+"""`/metrics` dates the samples of targets that are scraped more rarely, which would otherwise pass
+for new ones. The rest stays undated, because Prometheus keeps a dated series for 5 minutes after
+it has gone."""
+
+_Points = list[tuple[float | None, float]]
+"""A point has its Unix time, if any, and its value."""
+
+
+def standard_metrics_over_time(events: Iterable[Event], started_s: float) -> Iterator[Metric]:
+    """Yield every sample of the `scrape` events. The run began at the Unix time `started_s`."""
+    points_by_series: dict[Series, _Points] = {}
+    for scrape in read_scrapes(events):
+        at_s = round(started_s + scrape.at_s, 3)
+        for series, value in scrape.values.items():
+            points_by_series.setdefault(series, []).append((at_s, value))
+    return _families(points_by_series)
+
+
+def latest_standard_metrics(scrapes: Iterable[Scrape], started_s: float) -> Iterator[Metric]:
+    """Yield the samples of each target's latest scrape."""
+    points_by_series: dict[Series, _Points] = {}
+    for scrape in scrapes:
+        is_dated = scrape.interval_s > UNDATED_INTERVAL_S_MAX
+        at_s = started_s + scrape.at_s if is_dated else None
+        for series, value in scrape.values.items():
+            points_by_series[series] = [(at_s, value)]
+    return _families(points_by_series)
+
+
+def _families(points_by_series: dict[Series, _Points]) -> Iterator[Metric]:
+    for name, group in groupby(sorted(points_by_series), key=attrgetter("name")):
+        family = Metric(name, "The lab recorded this standard metric.", "unknown")
+        for series in group:
+            labels = dict(series.labels)
+            for at_s, value in points_by_series[series]:
+                family.add_sample(name, labels, value, at_s)
+        yield family
