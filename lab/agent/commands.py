@@ -214,6 +214,10 @@ class Handlers:
         return list(self._consul_agents.running())
 
     @command()
+    def consul_agents_cpu_s(self, nodes: Sequence[str]) -> list[dict[str, float]]:
+        return self._consul_agents.cpu_used_s(nodes)
+
+    @command()
     def gossip_addresses(self, nodes: Sequence[str]) -> list[str]:
         addresses = {gossip_address(process.pid) for process in self._find_program(nodes, "consul")}
         return sorted(address for address in addresses if address)

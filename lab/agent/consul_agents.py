@@ -5,11 +5,11 @@ The answer does not depend on Consul, so the lab can compare it with Consul's ow
 
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from .priority import LAB_ADDRESS_PREFIX
-from .processes import PROC, all_pids, cmdline, read_proc_file
+from .processes import PROC, all_pids, cmdline, cpu_used_s, read_proc_file
 
 RECHECK_DURATION_S = 10.0
 """A new process is rechecked for this long, because on a starved node a container runs `runc` for
@@ -60,6 +60,18 @@ class ConsulAgents:
 
             self._agent_pids = set(name_by_pid)
             return set(name_by_pid.values())
+
+    def cpu_used_s(self, containers: Sequence[str]) -> list[dict[str, float]]:
+        """Return the CPU seconds of the agents in each of these nodes, by their process ids."""
+        self.running()
+
+        used_by_container: dict[str, dict[str, float]] = {container: {} for container in containers}
+        for pid in self._agent_pids:
+            cgroups = read_proc_file(self._proc, pid, "cgroup")
+            for container in containers:
+                if container in cgroups:
+                    used_by_container[container][str(pid)] = cpu_used_s(pid, self._proc)
+        return list(used_by_container.values())
 
     def _prune_and_list_candidates(self) -> set[int]:
         """Forget ended processes, and return those that are agents or new enough to become one."""

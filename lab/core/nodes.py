@@ -309,6 +309,11 @@ class Nodes:
         """Return the names of all Consul agents that have a running process."""
         return set(self.send(Handlers.consul_agents))
 
+    def consul_agents_cpu_s(self, nodes: Sequence[str]) -> dict[str, dict[str, float]]:
+        """Return the CPU seconds of each Consul agent in these kind nodes, by node and process."""
+        used_s = self.send(Handlers.consul_agents_cpu_s, self._ids_of(nodes))
+        return dict(zip(nodes, used_s, strict=True))
+
     def consul_cgroups(self, node: str) -> dict[str, str]:
         """Map the name of each Consul agent or server in a kind node to the cgroup of its pod."""
         return self.send_to(node, Handlers.consul_cgroups)

@@ -266,6 +266,12 @@ _NODE_SERIES = [
         needs=(Need.CONTAINERS,),
     ),
     _series(
+        "consul_agent_cpu_cores",
+        "CPU cores used by the Consul agents of an app node.",
+        probes=("agent_cpu",),
+        needs=(Need.CONSUL, Need.OWN_CLUSTER, Need.CONTAINERS),
+    ),
+    _series(
         "node_core_wait_ratio",
         "Share of the time in which an app node waited for a core within its cap; needs PSI.",
         probes=("core_wait",),

@@ -15,6 +15,7 @@ from lab.core.protocols import Emit, Probe, Reading, Watch
 from lab.experiments.experiment import Experiment
 from lab.experiments.neighbour import is_neighbour, series_prefix
 from lab.probes import consul
+from lab.probes.agent_cpu import agent_cpu
 from lab.probes.gossip import MemberWatch, RunningAgents, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.node_health import LeaseWatch, NodeWatch, node_health
@@ -88,6 +89,7 @@ def neighbour_probes(context: NeighbourContext) -> list[Probe]:
     probes: list[Probe] = [
         node_health(context.node_watch, context.lease_watches, clock),
         CpuProbe(cluster.app_nodes, cluster.nodes.cpu, clock),
+        agent_cpu(cluster.app_nodes, cluster.nodes.consul_agents_cpu_s, clock),
         member_counts(context.member_watch, clock),
         agent_views(agents, context.member_watch.running_agents),
         consul.agent_reads(agents, clock),

@@ -412,6 +412,7 @@ def _node_panels(history: History) -> Iterator[Panel]:
 
     note = "Sum of all pods on a node."
     yield panel("loggers", "CPU of the loggers", "cores", "sidecar_cpu_cores", note)
+    yield panel("agents-cpu", "CPU of the Consul agents", "cores", "consul_agent_cpu_cores", note)
 
     note = "Share of scheduler periods in which the node was CPU-throttled."
     yield panel("throttled", "Throttled", "share", "node_throttled_ratio", note)

@@ -38,6 +38,7 @@ from lab.logs.table import OWN_SHIPPER
 from lab.platform import evictions, fidelity
 from lab.platform.overlays import Overlay
 from lab.platform.weights import cpu_weights
+from lab.probes.agent_cpu import agent_cpu
 from lab.probes.cluster_group import group_probes, group_watches
 from lab.probes.consul import applied_index, consul_cpu_probe
 from lab.probes.cpu_limits import CpuSettingsWatch, CpuWeightWatch
@@ -182,7 +183,7 @@ class KindWorld:
         return probes
 
     def _machine_probes(self) -> list[Probe]:
-        """Return the probes that show whether the machine had CPU for the nodes."""
+        """Return the probes of the CPU that the machine had for the nodes, and of Consul's part."""
         nodes = self.cluster.nodes
         pinned = self._pinned_cores
 
@@ -192,6 +193,9 @@ class KindWorld:
             probes.append(
                 core_wait_probe(self.cluster.app_nodes, nodes.cpu_stalls, self.cluster.clock)
             )
+        if self._experiment.workload.consul_and_vault:
+            read_cpu_s = nodes.consul_agents_cpu_s
+            probes.append(agent_cpu(self.cluster.app_nodes, read_cpu_s, self.cluster.clock))
         return probes
 
     def _consul_server_probes(self) -> list[Probe]:

@@ -71,6 +71,24 @@ def test_agents_are_named_by_their_last_node_option(tmp_path):
     assert ConsulAgents(tmp_path).running() == {"pod-a-a3-1", "pod-b"}
 
 
+@pytest.mark.parametrize(
+    "cgroups", ["4:cpu:/docker/{}/pod\n0::/\n", "0::/system.slice/docker-{}.scope/pod\n"]
+)
+def test_cpu_time_of_agents_is_listed_by_node_on_cgroup_v1_and_v2(tmp_path, cgroups):
+    def start(pid, node, program, used_s):
+        process(tmp_path, pid, cgroups.format(node), argv=[program, "agent", f"-node=pod-{pid}"])
+        ticks = used_s * os.sysconf("SC_CLK_TCK") // 2
+        (tmp_path / f"{pid}/stat").write_text(f"{pid} (x) S {'0 ' * 10}{ticks} {ticks}")
+
+    agents = ConsulAgents(tmp_path)
+    start(10, ONE, "consul", 2)
+    start(11, ONE, "consul-template", 4)
+    start(12, "3d" * 32, "consul", 6)
+    assert agents.cpu_used_s([ONE, OTHER]) == [{"10": 2}, {}]
+    start(13, OTHER, "consul", 8)
+    assert agents.cpu_used_s([ONE, OTHER]) == [{"10": 2}, {"13": 8}]
+
+
 def test_a_new_process_is_checked_again_for_a_while(tmp_path):
     now_s = 0.0
     process(tmp_path, 10, argv=["java"])

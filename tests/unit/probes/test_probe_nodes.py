@@ -9,6 +9,7 @@ from probe_fakes import Events, answers, listed, over_time, pod, sampled
 from lab.agent import machine
 from lab.core.nodes import CpuCounters, MachineCpu
 from lab.probes import runtime
+from lab.probes.agent_cpu import agent_cpu
 from lab.probes.lab_cpu import LabCpuProbe
 from lab.probes.node_health import LeaseWatch, NodeWatch, node_health
 from lab.probes.nodes import CpuProbe
@@ -138,6 +139,26 @@ def test_cpu_of_runtime_and_kubelet_is_a_rate_over_their_control_groups(clock):
         "kubelet_cpu_cores n1": "timed out",
     }
     assert over_time(probe, clock, 1, "runtime_cpu_cores n1") == [0.25]
+
+
+def test_cpu_of_consul_agents_includes_a_moved_pod_and_survives_an_ended_one(clock):
+    counters = answers(
+        {"n1": {"1": 5.0}},
+        {"n1": {"1": 5.2}},
+        {"n1": {"1": 5.4, "2": 0.4}},
+        {"n1": {"2": 0.5}},
+        {"n1": {}},
+        silent,
+    )
+    probe = agent_cpu(["n1"], counters, clock)
+    assert over_time(probe, clock, 6, "consul_agent_cpu_cores n1") == [
+        FIRST_READING,
+        0.1,
+        0.3,
+        0.05,
+        0,
+        "timed out",
+    ]
 
 
 def test_stolen_time_is_a_share_of_the_time_since_the_last_sample(clock):
