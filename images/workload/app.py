@@ -5,7 +5,8 @@ and a start takes 20 ms of CPU. As in real pods, writing a line is cheap and shi
 expensive.
 
     GET /              a page; logs LINES_PER_REQUEST lines
-    GET /log?lines=N   logs N lines, at most LINES_MAX, for a synthetic log burst
+    GET /log?lines=N   logs N lines, at most LINES_MAX, for a synthetic log burst; a further
+                       parameter with the name of the pod's node, as in &worker2=M, replaces N
     GET /count         {"pod": ..., "written": ...}
     GET /healthz       ok
     GET /retire        hands the pod's own service to a waiting pod; status 503 until that one is
@@ -119,11 +120,13 @@ def answer(
         head = f"<!doctype html><title>{tally.POD}</title>"
         return "200 OK", f"{head}<p>Served by {tally.POD} on {tally.HOST}.</p>\n"
     if path == "/log":
-        count = query.removeprefix("lines=")
+        parameters = dict(parameter.partition("=")[::2] for parameter in query.split("&"))
+        count = parameters.get(tally.HOST, parameters.get("lines", ""))
         if not count.isdecimal() or int(count) > LINES_MAX:
             return "400 Bad Request", f"lines must be a number up to {LINES_MAX}\n"
         log.log(int(count), "flood")
-        return "200 OK", f'{{"pod": "{tally.POD}", "written": {log.written}}}\n'
+        writer = f'"pod": "{tally.POD}", "node": "{tally.HOST}"'
+        return "200 OK", f'{{{writer}, "written": {log.written}}}\n'
     return "404 Not Found", "no such page\n"
 
 

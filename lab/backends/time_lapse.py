@@ -40,12 +40,16 @@ def require_disk(experiment: Experiment, free_bytes: float) -> None:
     Raises:
         Refused: the backlog is too large. The advice names one that fits.
     """
+    time_lapse = experiment.time_lapse
     needed_bytes = disk_bytes(experiment)
-    if needed_bytes <= DISK_SHARE_MAX * free_bytes:
+    if time_lapse is None or needed_bytes <= DISK_SHARE_MAX * free_bytes:
         return
 
-    backlog_s = experiment.workload.backlog_s
-    fitting_backlog_s = math.floor(backlog_s * DISK_SHARE_MAX * free_bytes / needed_bytes)
+    # A shorter backlog saves lines only on the flooded nodes.
+    backlog_s = time_lapse.backlog_s
+    excess_lines = time_lapse.lines * (1 - DISK_SHARE_MAX * free_bytes / needed_bytes)
+    excess_s = excess_lines / (time_lapse.lines_per_s * time_lapse.nodes_share)
+    fitting_backlog_s = max(0, math.floor(backlog_s - excess_s))
     raise Refused(
         f"write the logs of {long_duration(backlog_s)}",
         f"they need {number(needed_bytes, 'B')} in the pods, the shippers' queues and Kafka, "

@@ -5,7 +5,8 @@ as many log lines as they usually do in `workload.backlog_s`. The `backlog` even
 mark the begin and the end of that pause. In the *flood* that follows, the pods' sidecars ship these
 lines as fast as the nodes' CPU limits (*caps*) allow.
 
-`asked_s` and `written_s` are amounts of logs: at usually 100 lines a second, 48,000 are 480 s.
+`asked_s` and `written_s` are amounts of logs: at usually 100 lines a second, 48,000 are 480 s. If
+only some nodes get the backlog, they are the amounts on those nodes.
 """
 
 from pydantic import Field
@@ -24,7 +25,7 @@ class Backlog(VerdictPart):
     pause_s: float = Field(description="time for which Kafka was really away")
     asked_s: float = Field(description="workload.backlog_s")
     written_lines: int = Field(description="lines that the pods wrote during the pause")
-    written_s: float = Field(description="time in which the pods usually write these lines")
+    written_s: float = Field(description="time in which a flooded node usually writes as much")
     planned_flood_s: float | None = Field(
         None, description="time in which the sidecars should ship them under the run's caps"
     )
@@ -58,11 +59,16 @@ def measure_backlog(history: History) -> Backlog | None:
     # If a damaged history lacks the begin, the pause is reported as 0 s long.
     pause_begin = history.first_event("backlog", state="pause") or pause_end
     lines = int(pause_end.get("written") or 0)
+    pause_s = pause_end.at_s - pause_begin.at_s
+
+    # All nodes write the lines of the pause itself, and the flooded ones share the rest.
+    extra_s = lines / _usual_lines_per_s(history) - pause_s
+    flooded_share = pause_begin.get("nodes_share") or 1.0
     return Backlog(
-        pause_s=round(pause_end.at_s - pause_begin.at_s, 1),
+        pause_s=round(pause_s, 1),
         asked_s=history.experiment.workload.backlog_s,
         written_lines=lines,
-        written_s=round(lines / _usual_lines_per_s(history), 1),
+        written_s=round(pause_s + extra_s / flooded_share, 1),
         planned_flood_s=planned_flood_s(history),
         flood_s=_flood_length_s(history, pause_end.at_s),
     )

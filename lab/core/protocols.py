@@ -6,7 +6,7 @@
 """
 
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -80,8 +80,14 @@ class LoadGenerator(Protocol):
     def start(self, profile: str, duration_s: float) -> None:
         """Stop the running profile, and start `profile` for `duration_s`."""
 
-    def start_backlog(self, lines: int, duration_s: float) -> None:
-        """Make the pods write this many extra log lines within `duration_s`, beside the profile."""
+    def start_backlog(
+        self, lines: int, duration_s: float, nodes: Mapping[str, float] | None = None
+    ) -> None:
+        """Make the pods write this many extra log lines within `duration_s`, beside the profile.
+
+        With `nodes`, only the pods of these nodes write, and each node gets equally many lines.
+        The values are the nodes' shares of all pods.
+        """
 
     def stop_backlog(self) -> None:
         """Stop the writing of extra lines, if it is still going on."""

@@ -26,6 +26,7 @@ UNSUPPORTED_FIELDS = (
     "workload.consul_and_vault",
     "workload.watches",
     "workload.through",
+    "workload.backlog_nodes_share",
     "workload.shipper",
     "workload.shipper_config",
     "workload.shipper_image",

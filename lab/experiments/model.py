@@ -191,6 +191,14 @@ class Workload(Strict):
         description="the outage leaves the logs of this many seconds, which the pods write while "
         "Kafka is paused; 0 for real time, which --set outage_s also selects",
     )
+    backlog_nodes_share: Annotated[float, SIMULATED] = Field(
+        1,
+        gt=0,
+        le=1,
+        exclude_if=lambda share: share == 1,
+        description="share of the app nodes whose pods write backlog_s, rounded to whole nodes "
+        "and at least one; the others have only the logs of Kafka's real pause",
+    )
     drain_s: Annotated[float, SIMULATED] = Field(
         FLOOD_S,
         ge=10,
@@ -492,6 +500,7 @@ class ExperimentFields(Strict):
             return_s=outage.heal_at_s,
             backlog_s=workload.backlog_s,
             lines_per_s=workload.requests_per_s * workload.lines_per_request,
+            nodes_share=workload.backlog_nodes_share,
         )
 
     @property

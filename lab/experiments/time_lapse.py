@@ -5,11 +5,15 @@ Kafka is paused, the pods write extra lines until they have the logs of `workloa
 
     Kafka is paused        the writing ends       Kafka returns
     |---- pods write ------|---- nodes rest ------|---- flood: the shippers send the backlog
+
+The extra lines can be limited to some *flooded* nodes. The other, *quiet* nodes then have only the
+lines of the pause itself.
 """
 
 import math
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from typing import Self
 
 from lab.faults.fault import Fault
 from lab.faults.partition_broker import PartitionBroker
@@ -44,12 +48,22 @@ class TimeLapse:
         return_s: when Kafka returns.
         backlog_s: the length of the outage whose logs the pause must leave.
         lines_per_s: the lines that all pods together usually write.
+        nodes_share: the share of the app nodes that are flooded.
     """
 
     begin_s: float
     return_s: float
     backlog_s: float
     lines_per_s: float
+    nodes_share: float = 1.0
+
+    def flooded_node_count(self, nodes: int) -> int:
+        """Return how many of these nodes are flooded. Half of five nodes are three."""
+        return max(1, math.floor(self.nodes_share * nodes + 0.5))
+
+    def on_whole_nodes(self, nodes: int) -> Self:
+        """Return the plan with the share that this number of nodes allows."""
+        return replace(self, nodes_share=self.flooded_node_count(nodes) / nodes)
 
     @property
     def pause_s(self) -> float:
@@ -64,12 +78,12 @@ class TimeLapse:
     @property
     def lines(self) -> int:
         """Return the size of the whole backlog in lines."""
-        return round(self.backlog_s * self.lines_per_s)
+        return round(self.pause_s * self.lines_per_s) + self.extra_lines
 
     @property
     def extra_lines(self) -> int:
         """Return the lines to write on top of those that the users' requests cause in the pause."""
-        return round((self.backlog_s - self.pause_s) * self.lines_per_s)
+        return round((self.backlog_s - self.pause_s) * self.lines_per_s * self.nodes_share)
 
 
 def shortest_pause_s(backlog_s: float) -> int:

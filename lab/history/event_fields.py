@@ -49,7 +49,7 @@ COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
     ),
     "sample": ("timeout_s",),
     "log_file": ("lines", "lines_left_out", "restarts", "oom_kills"),
-    "backlog": ("written",),
+    "backlog": ("written", "nodes_share"),
     "quota": ("bytes_per_s", "normal_bytes_per_s"),
     "sidecar_limit": ("use_cores", "limit_cores"),
     "lab": ("samples", "samples_late", "cpu_cores_mean"),
@@ -57,6 +57,7 @@ COUNT_FIELDS: Mapping[str, tuple[str, ...]] = {
 """These fields are optional, but must be numbers of at least 0."""
 
 NAME_LIST_FIELDS: Mapping[str, tuple[str, ...]] = {
+    "backlog": ("nodes",),
     "quota": ("client_ids",),
     "probes": ("names",),
     "fault": ("effects", "nodes", "pods"),

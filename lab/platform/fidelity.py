@@ -189,6 +189,11 @@ def _log_notes(workload: Workload) -> Iterator[str]:
             "Kafka is paused, and the app nodes have no caps meanwhile. The shippers' time-outs "
             "and pauses between retries see only the pause."
         )
+    if workload.backlog_s and workload.backlog_nodes_share < 1:
+        yield (
+            f"In this run only {100 * workload.backlog_nodes_share:g} % of the app nodes get those "
+            "logs. In the incident, every pod had a backlog."
+        )
 
 
 def _consul_load_notes(experiment: Experiment) -> Iterator[str]:

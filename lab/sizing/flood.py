@@ -2,7 +2,8 @@
 
 The *backlog* is the logs that pile up while Kafka is paused, given in seconds of usual logging. The
 *flood* lasts from Kafka's return until the sidecars have shipped them. The sidecars need
-`line_cpu_s` for each line, and get the CPU that is left below their node's limit, its *cap*.
+`line_cpu_s` for each line, and get the CPU that is left below their node's limit, its *cap*. The
+plan is made for one node, so it holds for any share of flooded nodes.
 
 To save time, the pause is much shorter than the backlog, and the pods write faster meanwhile.
 """
@@ -10,7 +11,7 @@ To save time, the pause is much shorter than the backlog, and the pods write fas
 from typing import TYPE_CHECKING, NamedTuple
 
 from lab.experiments.experiment import Experiment
-from lab.experiments.model import BACKLOG_S_MAX
+from lab.experiments.model import BACKLOG_S_MAX, Workload
 from lab.experiments.time_lapse import shortest_pause_s
 from lab.history.sizing import CpuCaps
 from lab.sizing.corrections import BACKLOG_FIELD, OUTAGE_FIELD, reference_experiment
@@ -43,28 +44,38 @@ def plan_backlog(wanted_s: float) -> BacklogPlan:
     return BacklogPlan(backlog_s, pause_s=max(usual_pause_s, shortest_pause_s(backlog_s)))
 
 
-def backlog_for_cap(
-    cap_cores: float, use: "CpuUse", line_cpu_s: float, drain_s: float
-) -> BacklogPlan:
-    """Return the backlog that the reference experiment ships in `drain_s` under this cap."""
-    backlog_lines = drain_s * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
+def has_calibrated_line_cost(experiment: Experiment) -> bool:
+    """Return whether the lab's own sidecar ships the lines, unchanged, as in the calibration."""
+    workload = experiment.workload
+    has_stock_sidecar = workload.shippers == reference_experiment().workload.shippers
+    return has_stock_sidecar and not experiment.components and experiment.clusters.count == 1
 
-    workload = reference_experiment().workload
-    written_lines_per_s = workload.requests_per_s * workload.lines_per_request
-    return plan_backlog(backlog_lines / written_lines_per_s)
+
+def backlog_for_cap(
+    cap_cores: float, use: "CpuUse", line_cpu_s: float, drain_s: float, workload: Workload
+) -> BacklogPlan:
+    """Return the backlog that a node with this cap ships in `drain_s`.
+
+    A user who doubles `lines_per_request` tests chattier pods in the same outage. So the backlog is
+    planned for the lines of the reference's requests.
+    """
+    node_lines = drain_s * _shipped_lines_per_s(cap_cores, use, line_cpu_s)
+
+    lines_per_s = workload.requests_per_s * reference_experiment().workload.lines_per_request
+    return plan_backlog(node_lines / (lines_per_s / _nodes_with_pods(workload)))
 
 
 def backlog_for_run(
-    requested: Experiment, caps: CpuCaps, use: "CpuUse", line_cpu_s: float
+    requested: Experiment, workload: Workload, caps: CpuCaps, use: "CpuUse", line_cpu_s: float
 ) -> BacklogPlan:
     """Return the backlog for the caps that a run has got, except as far as the user chose them.
 
     A user who doubles `cap_multiple` tests larger nodes against the same backlog. So the backlog is
-    then planned for half of the cap.
+    then planned for half of the cap. `workload` is the one that runs, which may have fewer pods.
     """
     requested_factor = requested.shape.cap_multiple / reference_experiment().shape.cap_multiple
     cap_cores = caps.app_cap_cores / requested_factor
-    return backlog_for_cap(cap_cores, use, line_cpu_s, requested.workload.drain_s)
+    return backlog_for_cap(cap_cores, use, line_cpu_s, workload.drain_s, workload)
 
 
 def planned_length_s(
@@ -74,11 +85,18 @@ def planned_length_s(
     lines_per_s = _shipped_lines_per_s(caps.app_cap_cores, use, line_cpu_s)
     if experiment.time_lapse is None or lines_per_s <= 0:
         return None
-    return round(experiment.time_lapse.lines / lines_per_s)
+
+    lapse = experiment.time_lapse
+    node_lines = lapse.backlog_s * lapse.lines_per_s / _nodes_with_pods(experiment.workload)
+    return round(node_lines / lines_per_s)
+
+
+def _nodes_with_pods(workload: Workload) -> int:
+    return min(APP_NODES, workload.pods)
 
 
 def _shipped_lines_per_s(cap_cores: float, use: "CpuUse", line_cpu_s: float) -> float:
-    """Return how fast all sidecars together work off a backlog, on top of their steady load."""
+    """Return how fast the sidecars of one node work off a backlog, on top of their steady load."""
     unused_cores = cap_cores - use.app_cores
     yielded_cores = SYSTEM_CPU_YIELDED_SHARE * use.system_cores
-    return APP_NODES * (unused_cores + yielded_cores) / line_cpu_s
+    return (unused_cores + yielded_cores) / line_cpu_s

@@ -42,12 +42,15 @@ IDLE_LEADER_MULTIPLE = 1.5
 def backlog_and_consul_values(calibration: Calibration, drain_s: float) -> dict[str, float]:
     """Return the backlog that `cascade` ships in `drain_s`, its pause, and Consul's cap.
 
-    Other loads and shippers get the same values, because values of their own would cancel the
-    change that they test.
+    Other shippers get the same values, because values of their own would cancel the change that
+    they test.
     """
     use = calibration.use
-    app_cap_cores = reference_experiment().shape.cap_multiple * use.app_cores
-    values = flood.backlog_for_cap(app_cap_cores, use, calibration.line_cpu_s, drain_s).by_field()
+    reference = reference_experiment()
+    cap_cores = reference.shape.cap_multiple * use.app_cores
+    line_cpu_s = calibration.line_cpu_s
+    backlog = flood.backlog_for_cap(cap_cores, use, line_cpu_s, drain_s, reference.workload)
+    values = backlog.by_field()
 
     speedup = _machine_speedup(calibration)
     if speedup >= SPEEDUP_MIN:

@@ -28,6 +28,7 @@ from lab.sizing.corrections import (
     PODS_FIELD,
     Corrections,
     can_calibrate,
+    may_correct,
     needs_calibration,
 )
 from lab.sizing.line_cost import SidecarTotals, measure_burst
@@ -51,6 +52,7 @@ class _Mode(Enum):
     """Says where a run gets its caps and its backlog."""
 
     CALIBRATED = auto()  # Its own caps, and a backlog that is computed for them.
+    STORED_COST = auto()  # The same for another load, with the line's cost of the last calibration.
     GIVEN_BACKLOG = auto()  # Its own caps, and the backlog that it starts with.
     SAME_FLOOD = auto()  # Its own caps at an earlier run's multiple, and an equally long flood.
     SAME_CAPS = auto()  # The caps and the backlog of an earlier run.
@@ -63,6 +65,8 @@ def _choose_mode(requested: Experiment, inherited: SizingRecord) -> _Mode:
         return _Mode.SAME_FLOOD
     if needs_calibration(requested) and can_calibrate(requested):
         return _Mode.CALIBRATED
+    if may_correct(requested, BACKLOG_FIELD) and flood.has_calibrated_line_cost(requested):
+        return _Mode.STORED_COST
     return _Mode.GIVEN_BACKLOG
 
 
@@ -159,7 +163,7 @@ class NodeSizing:
 
     def _new_loop(self, wait: Wait, record_event: Callable[..., object]) -> SizingLoop:
         """Return a loop for the experiment with the corrections so far."""
-        is_on_its_own = self._mode in (_Mode.CALIBRATED, _Mode.GIVEN_BACKLOG)
+        is_on_its_own = self._mode not in (_Mode.SAME_FLOOD, _Mode.SAME_CAPS)
         planner = CapPlanner(self._cluster, self.experiment, may_lower_multiple=is_on_its_own)
         return SizingLoop(
             self._cluster, self.experiment, planner, self._console, wait, record_event
@@ -207,14 +211,17 @@ class NodeSizing:
         return final
 
     def _plan_backlog(self, final: CappedUse) -> _FloodFigures:
-        if self._mode is _Mode.CALIBRATED and self.calibration:
+        if self._mode in (_Mode.CALIBRATED, _Mode.STORED_COST) and self.calibration:
             return self._plan_calibrated_backlog(final, self.calibration.line_cpu_s)
         if self._mode is _Mode.SAME_FLOOD and self._inherited.sizing:
             return self._plan_same_flood(final, earlier=self._inherited.sizing)
         return {}
 
     def _plan_calibrated_backlog(self, final: CappedUse, line_cpu_s: float) -> _FloodFigures:
-        backlog = flood.backlog_for_run(self._requested, final.caps, final.use, line_cpu_s)
+        workload = self.experiment.workload
+        backlog = flood.backlog_for_run(
+            self._requested, workload, final.caps, final.use, line_cpu_s
+        )
         self._correct_experiment(backlog.by_field())
 
         flood_s = flood.planned_length_s(self.experiment, final.caps, final.use, line_cpu_s)

@@ -96,7 +96,7 @@ def _load_at_rest(experiment: Experiment) -> tuple[object, ...]:
     Faults, timing, the backlog, Kubernetes' settings and the rest of `shape` are not among them.
     """
     return (
-        experiment.workload.model_copy(update={"backlog_s": 0}),
+        experiment.workload.model_copy(update={"backlog_s": 0, "backlog_nodes_share": 1}),
         experiment.components,
         experiment.consul,
         experiment.vault,

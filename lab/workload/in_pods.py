@@ -82,10 +82,12 @@ class LoadInPods:
             self._start_watchers(first_pod)
         self._wait_for_first_request()
 
-    def start_backlog(self, lines: int, duration_s: float) -> None:
+    def start_backlog(
+        self, lines: int, duration_s: float, nodes: Mapping[str, float] | None = None
+    ) -> None:
         """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = ["loadtests/backlog.py", self._settings.app_url]
-        variables = backlog_environment(self._settings, lines, duration_s)
+        variables = backlog_environment(self._settings, lines, duration_s, nodes)
         _mark_start_as_unix_time(variables)
         first_pod = next(iter(self._list_pods()))
         self._backlog_writer = self._start_program(first_pod, argv, variables)

@@ -73,10 +73,12 @@ class LocalLoadGenerator:
         """Count the connections of watchers.py, which has one for each query."""
         return count_tcp_connections(self._watchers.pid) if self._watchers else 0
 
-    def start_backlog(self, lines: int, duration_s: float) -> None:
+    def start_backlog(
+        self, lines: int, duration_s: float, nodes: Mapping[str, float] | None = None
+    ) -> None:
         """Start a second Locust, which makes the app log this many lines within `duration_s`."""
         argv = locust_argv("backlog", self._settings.app_url)
-        variables = backlog_environment(self._settings, lines, duration_s)
+        variables = backlog_environment(self._settings, lines, duration_s, nodes)
         self._backlog_writer = self._start_program(argv, variables)
 
     def stop_backlog(self) -> None:

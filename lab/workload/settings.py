@@ -3,7 +3,9 @@
 The docstring of loadtests/shared.py lists these variables.
 """
 
+import json
 import os
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -89,9 +91,13 @@ def locust_environment(settings: LoadSettings, duration_s: float) -> dict[str, s
     return variables
 
 
-def backlog_environment(settings: LoadSettings, lines: int, duration_s: float) -> dict[str, str]:
+def backlog_environment(
+    settings: LoadSettings, lines: int, duration_s: float, nodes: Mapping[str, float] | None
+) -> dict[str, str]:
     """Return the environment variables of a Locust that makes the app log `lines` extra lines."""
     variables = locust_environment(settings, duration_s)
     variables["LOAD_CSV"] = os.devnull  # These are not the users' requests, so none is recorded.
     variables["LOAD_BACKLOG_LINES"] = str(lines)
+    if nodes:
+        variables["LOAD_BACKLOG_NODES"] = json.dumps(nodes)
     return variables

@@ -44,7 +44,7 @@ def pretend(replace_attribute=setattr):
     )
     unwritten = [0]
 
-    def write_a_third(self, lines, duration_s):
+    def write_a_third(self, lines, duration_s, nodes=None):
         is_paused = any(
             entry.fault == "pause-broker"
             for entry in Ledger(paths.FAULT_LEDGER_FILE).open_entries()
@@ -52,12 +52,13 @@ def pretend(replace_attribute=setattr):
         lines_per_s = (
             self._settings.requests_per_s * load_experiment("cascade").workload.lines_per_request
         )
+        flooded_share = sum(nodes.values()) if nodes else 1
         of_users = (
-            lines_per_s * (duration_s + REST_S) if is_paused else 0
+            flooded_share * lines_per_s * (duration_s + REST_S) if is_paused else 0
         )  # They are part of the backlog, and are all written.
         written = max(0, round((lines + of_users) / SPEED - of_users))
         unwritten[0] += lines - written
-        start_backlog(self, written, duration_s)
+        start_backlog(self, written, duration_s, nodes)
 
     def count_all(files):
         tallies = tally.parse_tallies(files)

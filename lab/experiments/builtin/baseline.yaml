@@ -18,7 +18,8 @@ workload:
   services: per-pod
   requests_per_s: 4
   lines_per_request: 150
-  drain_s: 70
+  backlog_nodes_share: 0.6
+  drain_s: 90
   through: balancer
 
 shape:

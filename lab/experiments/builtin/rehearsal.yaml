@@ -22,7 +22,8 @@ workload:
   requests_per_s: 4
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
   backlog_s: 600          # The lab adapts this to the cost of a line, so that shipping it takes drain_s on any machine.
-  drain_s: 70             # The agents' gossip takes CPU from the loggers, so the flood lasts longer.
+  backlog_nodes_share: 0.6  # Three of the five nodes are flooded, so that the failure can spread to the others.
+  drain_s: 90             # This still gives the whole chain on cores that become a quarter faster in the flood.
   through: balancer
 
 shape:

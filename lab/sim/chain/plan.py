@@ -75,7 +75,9 @@ class RunPlan:
         self.has_log_burst = burst_lines_per_s > 0 and self.recovery_begin_s > self.flood_begin_s
 
         # With a *time-lapse*, the pods write the logs of a long outage during a short one.
-        self.time_lapse = experiment.time_lapse
+        lapse = experiment.time_lapse
+        self.nodes_with_pods = min(self.node_count, self.pod_count)
+        self.time_lapse = lapse.on_whole_nodes(self.nodes_with_pods) if lapse else None
 
         begin_s = self.outage_begin_s
         self.faults = [
@@ -106,6 +108,13 @@ class RunPlan:
         if not self.is_log_burst_on(at_s):
             return 0
         return arrivals_in_second(self.burst_requests_per_s, at_s)
+
+    def flooded_node_count(self) -> int | None:
+        """Return how many nodes, from the first on, get the time-lapse's lines, or None for all."""
+        lapse = self.time_lapse
+        if lapse is None or lapse.nodes_share == 1:
+            return None
+        return lapse.flooded_node_count(self.nodes_with_pods)
 
     def time_lapse_lines(self, at_s: int) -> float:
         """Return the extra lines that all pods write for the time-lapse in this second."""

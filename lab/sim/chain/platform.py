@@ -137,12 +137,21 @@ class Platform:
             return self.pods.rows_in_state(*APP_STATES)
         return self.nodeport_pod_rows()
 
-    def write_backlog(self, lines: float) -> None:
-        """Give the pods extra unshipped lines. That takes no CPU: the lab lifts the caps for it."""
+    def write_backlog(self, lines: float, flooded_nodes: int | None = None) -> None:
+        """Give the pods extra unshipped lines. That takes no CPU: the lab lifts the caps for it.
+
+        With `flooded_nodes`, that many nodes from the first on share the lines equally.
+        """
         if not lines:
             return
         rows = self.page_pod_rows()
-        if len(rows):
+        if flooded_nodes is not None:
+            rows = rows[self.pods.node[rows] < flooded_nodes]
+            nodes = self.pods.node[rows]
+            shares = 1 / (flooded_nodes * np.bincount(nodes)[nodes])
+            self.pods.backlog_lines[rows] += lines * shares
+            self.lines.written += lines * float(shares.sum())
+        elif len(rows):
             self.pods.backlog_lines[rows] += lines / len(rows)
             self.lines.written += lines
 

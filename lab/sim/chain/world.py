@@ -114,7 +114,9 @@ class Simulation:
 
     def simulate_second(self, at_s: int) -> None:
         self._record_time_lapse(at_s)
-        self.platform.write_backlog(self.plan.time_lapse_lines(at_s))
+        self.platform.write_backlog(
+            self.plan.time_lapse_lines(at_s), self.plan.flooded_node_count()
+        )
         load = self._next_load(at_s)
         cluster_changes = self.platform.simulate_second(float(at_s), load)
         for cluster_change in cluster_changes:
@@ -163,7 +165,11 @@ class Simulation:
         outage_begin_s = self.plan.outage_begin_s
         if at_s == outage_begin_s + math.floor(lapse.begin_s):
             self._lines_before_time_lapse = self.platform.lines.written
-            self.events.add(outage_begin_s + lapse.begin_s, "backlog", state="pause")
+            flooded: dict[str, Any] = {}
+            if count := self.plan.flooded_node_count():
+                nodes = self.platform.nodes.names[:count]
+                flooded = {"nodes": nodes, "nodes_share": lapse.nodes_share}
+            self.events.add(outage_begin_s + lapse.begin_s, "backlog", state="pause", **flooded)
             self.events.add(outage_begin_s + lapse.rest_at_s, "backlog", state="rest")
         if at_s == outage_begin_s + math.floor(lapse.return_s):
             lines = round(self.platform.lines.written - self._lines_before_time_lapse)

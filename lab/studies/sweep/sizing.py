@@ -18,7 +18,10 @@ class SweepSizing:
     def __init__(self, study: Study) -> None:
         self._study = study
         self._first, *others = study.experiments
-        backlogs = {(each.workload.backlog_s, each.outage_s) for each in study.experiments.values()}
+        backlogs = {
+            (each.workload.backlog_s, each.workload.backlog_nodes_share, each.outage_s)
+            for each in study.experiments.values()
+        }
         self._varies_backlog = len(backlogs) > 1
 
         self._sharing_by_follower: dict[Variant, Sharing] = {}

@@ -60,7 +60,7 @@ def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: 
     assert lines[lines.index("seed: 3") + 2].endswith(
         "lab run baseline"
     )  # the comment on the next line stays
-    assert any(line.startswith("  drain_s: 70  ") and "# The agents" in line for line in lines)
+    assert any(line.startswith("  drain_s: 90  ") and "# This still" in line for line in lines)
 
 
 def test_a_later_override_may_remove_a_changed_field(tmp_path: Path) -> None:

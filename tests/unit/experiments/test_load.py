@@ -42,7 +42,8 @@ def test_experiments_that_are_compared_differ_only_in_their_subject(
 
 def test_the_lessons_cascade_differs_only_in_its_load_on_consul() -> None:
     changes = ["workload.watches=2000", "workload.drain_s=110", "kubernetes.max_skew=0"]
-    cascade = load_experiment("cascade", [*changes, "rest_of_pool.members=0"])
+    changes += ["workload.backlog_nodes_share=1", "rest_of_pool.members=0"]
+    cascade = load_experiment("cascade", changes)
     own = {"name", "title"}
     assert load_experiment(QUERIES_CASCADE).model_dump(exclude=own) == cascade.model_dump(
         exclude=own
@@ -89,7 +90,7 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
         (
             "pods: 10",
             "podz: 35",
-            "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_s, compared_shippers",
+            "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_nodes_share, backlog_s",
         ),
         ("pods: 10", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
         ("pods: 10", "pods:", "workload.pods is empty"),

@@ -10,7 +10,7 @@ from lab.experiments.time_lapse import shortest_pause_s
 
 def test_the_pods_write_the_lines_that_the_pause_itself_does_not_leave():
     lapse = load_experiment("cascade", ["outage_s=45", "workload.backlog_s=8m"]).time_lapse
-    assert (lapse.pause_s, lapse.lines, lapse.extra_lines) == (45, 480 * 600, 435 * 600)
+    assert (lapse.pause_s, lapse.lines, lapse.extra_lines) == (45, 45 * 600 + 435 * 360, 435 * 360)
 
 
 @pytest.mark.parametrize(

@@ -99,7 +99,7 @@ class Machine(FakeDocker):
             )
             self.clock.sleep(1)
 
-    def start_backlog(self, lines, _duration_s):
+    def start_backlog(self, lines, _duration_s, _nodes=None):
         self.calibrations, self.had_weight_in_burst = self.calibrations + 1, self.has_pods_weight
         self.written += lines
 

@@ -222,6 +222,16 @@ def test_the_flood_is_planned_from_the_final_caps_and_not_from_the_use_at_the_ca
     assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(DRAIN_S, rel=0.02)
 
 
+@pytest.mark.parametrize(("pods", "requests_per_s"), [(11, 4), (15, 4), (15, 6), (7, 2)])
+def test_the_flood_has_its_planned_length_for_any_number_of_pods(start, pods, requests_per_s):
+    start(machine := Machine(speed=1.5, cores=ROOMY))
+    world = start(machine, f"workload.pods={pods}", f"workload.requests_per_s={requests_per_s}")
+    lines = world.experiment.workload.backlog_s * requests_per_s * 150
+    gained_cores = machine.limits[APP][0] - machine.demand()[1]
+    assert lines * machine.line_cpu_s / (5 * gained_cores) == pytest.approx(DRAIN_S, rel=0.05)
+    assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(DRAIN_S, rel=0.02)
+
+
 def test_the_lessons_cascade_keeps_its_longer_flood(start):
     world = start(machine := Machine(speed=1.5, cores=ROOMY), name=QUERIES_CASCADE)
     assert flood_s(machine, world.experiment) == pytest.approx(110, rel=0.05)

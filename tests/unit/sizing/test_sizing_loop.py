@@ -154,7 +154,7 @@ def test_a_run_with_the_caps_of_another_says_before_its_fault_that_the_speed_dif
 
 def test_a_backlog_that_does_not_fit_the_nodes_disk_is_refused_before_the_pods_start(start):
     machine = Machine()
-    machine.free_kib = 250_000
+    machine.free_kib = 150_000
     with pytest.raises(Refused, match="the logs of 10 minutes"):
         start(machine)
     assert machine.elapsed_s == 0

@@ -58,6 +58,8 @@ def test_a_write_that_fails_leaves_no_line_behind(programs, monkeypatch):
     [
         ("/", "200", 20),
         ("/log?lines=7", "200", 7),
+        ("/log?lines=0&elsewhere=5", "200", 0),
+        ("/log?lines=0&elsewhere=5&node-1=7", "200", 7),
         ("/log?lines=50001", "400", 0),
         ("/log?lines=-1", "400", 0),
         ("/log", "400", 0),

@@ -1,6 +1,8 @@
 """Tests Locust and the Consul watchers as real processes against a local server."""
 
 import csv
+import itertools
+import json
 import signal
 import socket
 import sys
@@ -8,7 +10,7 @@ import threading
 import time
 from collections import Counter
 from http.server import BaseHTTPRequestHandler, HTTPServer, ThreadingHTTPServer
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 import psutil
 import pytest
@@ -140,6 +142,40 @@ def test_the_backlog_is_written_exactly_although_requests_fail(tmp_path, request
         app.shutdown()
     assert (sum(asked), rows(tmp_path)) == (100_003, [])
     assert max(asked) < 1000  # No pod gets much more than the others.
+
+
+def test_only_the_flooded_nodes_write_and_each_writes_equally_much(tmp_path, request):
+    node_of_pod = "aaabbccddee"
+    lines_by_pod = [0] * len(node_of_pod)
+    turns = itertools.count()
+
+    class BalancedApp(Handler):
+        def do_GET(self):
+            turn = next(turns)
+            pod, fails = turn % len(node_of_pod), turn % 7 == 0
+            asked = dict(parse_qsl(urlsplit(self.path).query))
+            if not fails:
+                lines_by_pod[pod] += int(asked.get(node_of_pod[pod], asked["lines"]))
+            body = json.dumps({"node": node_of_pod[pod]}).encode()
+            self.send_response(503 if fails else 200)
+            self.send_header("Content-Length", str(len(body)))
+            self.end_headers()
+            self.wfile.write(body)
+
+    with HTTPServer(("127.0.0.1", 0), BalancedApp) as app:
+        threading.Thread(target=app.serve_forever, args=(0.05,), daemon=True).start()
+        load = LocalLoadGenerator(
+            LoadSettings(tmp_path / "locust.csv", 10, 0, 0, f"http://127.0.0.1:{app.server_port}")
+        )
+        request.addfinalizer(load.stop)
+        load.start_backlog(90_000, 7, {"a": 3 / 11, "b": 2 / 11, "c": 2 / 11})
+        eventually(lambda: sum(lines_by_pod) >= 90_000)
+        load.stop_backlog()
+        app.shutdown()
+
+    by_node = [sum(lines_by_pod[first:end]) for first, end in [(0, 3), (3, 5), (5, 7), (7, 11)]]
+    assert by_node == [30_000, 30_000, 30_000, 0]
+    assert min(lines_by_pod[:7]) > 4000  # The pod that follows another of its node gets lines too.
 
 
 def test_requests_are_evenly_spaced_beyond_the_first_period(tmp_path, start):
