@@ -26,6 +26,10 @@ class StandInCounts:
 
     came: int
     died: int
+    suspects: int
+    joins: int
+    push_pulls_started: int
+    push_pulls_answered: int
     passed_on: int
     unreadable: int
     cpu_s: float
@@ -47,7 +51,7 @@ class PoolStandIn:
     Args:
         node: the container whose network the stand-in uses.
         address: that node's address, which is the only one that the stand-in announces.
-        settings: the fields of the experiment's `rest_of_pool`.
+        settings: the experiment's `seed`, and the fields of its `rest_of_pool`.
     """
 
     def __init__(

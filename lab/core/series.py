@@ -413,6 +413,31 @@ _REST_OF_POOL_SERIES = [
     ),
     *_group(
         _series(
+            "stand_in_suspects_total",
+            "Members that the stand-in has announced as suspected.",
+            is_counter=True,
+        ),
+        _series(
+            "stand_in_deaths_total",
+            "Members that the stand-in has announced as dead.",
+            is_counter=True,
+        ),
+        _series(
+            "stand_in_joins_total",
+            "Joins that the stand-in has started at Consul's servers.",
+            is_counter=True,
+        ),
+        _series(
+            "stand_in_push_pulls_started_total",
+            "Exchanges of whole lists that the stand-in has started with real members.",
+            is_counter=True,
+        ),
+        _series(
+            "stand_in_push_pulls_answered_total",
+            "Exchanges of whole lists that real members started, and the stand-in answered.",
+            is_counter=True,
+        ),
+        _series(
             "stand_in_passed_on_total",
             "Packets of real members that the stand-in has passed on.",
             is_counter=True,

@@ -18,6 +18,10 @@ TARGET_WORKLOADS = 2_000
 LIFE_S = 30.0
 """Chosen, because Target did not publish it: the lab evicts a pod this long after its node fails.
 With 10 s, and so three times the rate, one lost node poisons the pool."""
+SUSPECT_S = 13.0
+"""A confirmed suspicion lasts 4 x log10(2,000) seconds (`suspicionTimeout` in memberlist)."""
+PUSH_PULL_INTERVAL_S = 30.0
+"""This is memberlist's `PushPullInterval` on a LAN."""
 PHANTOMS_TYPICAL = 4_000
 """A poisoned server of the lab lists about this many gone members as alive."""
 
@@ -46,6 +50,28 @@ class RestOfPool(Strict):
     life_s: Annotated[float, SIMULATED] = Field(
         LIFE_S, ge=1, le=600, description="time until the death of a member is announced"
     )
+    suspect_s: Annotated[float, SIMULATED] = Field(
+        SUSPECT_S,
+        ge=0,
+        le=600,
+        description="how long before its death a member is announced as suspected; "
+        f"the default is memberlist's among {TARGET_WORKLOADS:,} members; 0 for no suspicions",
+    )
+    lasting_members: Annotated[int, SIMULATED] = Field(
+        TARGET_WORKLOADS,
+        ge=1,
+        le=100_000,
+        description="members that stay and hear all news; they are not announced, "
+        "but their number sets how rare a push/pull is, and how long it still lists a death",
+    )
+    push_pull_interval_s: Annotated[float, SIMULATED] = Field(
+        PUSH_PULL_INTERVAL_S,
+        ge=0,
+        le=3600,
+        description="time between a lasting member's exchanges of its whole list (push/pull), "
+        "which memberlist multiplies by 7 for 2,000 listed members and by 9 for 6,000; "
+        "0 to start and answer none",
+    )
     join_share: Annotated[float, SIMULATED] = Field(
         0.1,
         ge=0,
@@ -57,7 +83,8 @@ class RestOfPool(Strict):
         round(TARGET_WORKLOADS / (TARGET_WORKLOADS + PHANTOMS_TYPICAL), 2),
         ge=0,
         le=1,
-        description="share of the gossip to gone members that is passed on to a real member; "
+        description="share of the gossip to gone members that is passed on to a real member, "
+        "and of the real members' push/pulls that are answered; "
         f"{TARGET_WORKLOADS:,} living among {TARGET_WORKLOADS + PHANTOMS_TYPICAL:,} listed members "
         "would get the default",
     )

@@ -30,6 +30,11 @@ SNAPSHOTS_KEPT = 60
 _SERIES = (
     "stand_in_members_total",
     "stand_in_members_alive",
+    "stand_in_suspects_total",
+    "stand_in_deaths_total",
+    "stand_in_joins_total",
+    "stand_in_push_pulls_started_total",
+    "stand_in_push_pulls_answered_total",
     "stand_in_passed_on_total",
     "stand_in_unreadable_total",
     "stand_in_cpu_cores",
@@ -114,6 +119,11 @@ def stand_in_probe(stand_in: PoolStandIn, clock: Clock) -> Probe:
         return [
             Reading("stand_in_members_total", "pool", counts.came),
             Reading("stand_in_members_alive", "pool", counts.came - counts.died),
+            Reading("stand_in_suspects_total", "pool", counts.suspects),
+            Reading("stand_in_deaths_total", "pool", counts.died),
+            Reading("stand_in_joins_total", "pool", counts.joins),
+            Reading("stand_in_push_pulls_started_total", "pool", counts.push_pulls_started),
+            Reading("stand_in_push_pulls_answered_total", "pool", counts.push_pulls_answered),
             Reading("stand_in_passed_on_total", "pool", counts.passed_on),
             Reading("stand_in_unreadable_total", "pool", counts.unreadable),
             Reading("stand_in_cpu_cores", "pool", cores, FIRST_READING if cores is None else None),

@@ -19,9 +19,10 @@ def platform():
     return Platform(ClusterSetup(PODS, 5, 2.4, 0), Costs(), np.random.default_rng(1))
 
 
-def stand_in(spare_cores=0.06, members=41_000):
+def stand_in(spare_cores=0.06, members=41_000, **settings):
     server = ServerList(members, spare_cores, np.random.default_rng(1))
-    return StandIn(RestOfPool(members=members, members_per_s=200, life_s=10), PODS, 5, server)
+    rest_of_pool = RestOfPool(members=members, members_per_s=200, life_s=10, **settings)
+    return StandIn(rest_of_pool, PODS, 5, server)
 
 
 def changes(event, pods):
@@ -58,10 +59,31 @@ def test_no_more_members_come_than_the_experiment_allows():
 
 @pytest.mark.parametrize(("spare_cores", "is_poisoned"), [(0.06, True), (4.0, False)])
 def test_only_a_server_that_lacks_cpu_keeps_phantoms(spare_cores, is_poisoned):
-    model = advance(stand_in(spare_cores, members=12_000), 400, evictions(PODS))
+    model = advance(
+        stand_in(spare_cores, members=12_000, push_pull_interval_s=0), 400, evictions(PODS)
+    )
     assert model.died == 12_000
     assert (model.server.deaths_dropped > 0, model.count_phantoms() > 0) == (is_poisoned,) * 2
     assert model.count_phantoms() <= model.server.deaths_dropped
+
+
+def test_push_pull_removes_the_phantoms_after_the_churn():
+    model = advance(stand_in(members=12_000), 100, evictions(PODS))
+    assert model.count_phantoms() > 100
+    assert advance(model, 600).count_phantoms() == 0
+
+
+def test_a_suspect_whose_death_is_lost_goes_when_the_longest_suspicion_ends():
+    server = ServerList(100, 1.0, np.random.default_rng(1))
+    nobody = range(0)
+    server.simulate_second(range(100), nobody, nobody, joining=[])
+    server.simulate_second(nobody, range(60), nobody, joining=[])
+
+    alive_counts = []
+    for _ in range(48):  # That is 6 x 4 x log10(100) seconds.
+        server.simulate_second(nobody, nobody, nobody, joining=[])
+        alive_counts.append(server.alive_count)
+    assert alive_counts[-2:] == [100, 40]
 
 
 @pytest.mark.parametrize(("members", "measured_core_s"), [(2_000, 0.2), (10_000, 22.0)])
@@ -71,7 +93,7 @@ def test_taking_in_members_costs_what_it_cost_a_real_agent(members, measured_cor
     sent = seconds = 0
     while server.alive_count < members:
         until = min(members, server.alive_count + server_list.HAND_OFF_QUEUE_SIZE)
-        server.simulate_second(range(sent, until), range(0), joining=[])
+        server.simulate_second(range(sent, until), range(0), range(0), joining=[])
         sent = until
         seconds += 1
     assert seconds * spare_cores == pytest.approx(measured_core_s, rel=0.1)

@@ -305,7 +305,7 @@ class KindWorld:
     def _rest_of_pool_watch(self, context: ProbeContext) -> RestOfPoolWatch:
         cluster = self.cluster
         address = cluster.docker.node_addresses(cluster.name)[cluster.core]
-        settings = self._experiment.rest_of_pool.model_dump()
+        settings = {"seed": self._experiment.seed, **self._experiment.rest_of_pool.model_dump()}
         stand_in = PoolStandIn(cluster.docker, cluster.core, address, settings)
 
         nodes = ([cluster.core], cluster.app_nodes)

@@ -1,9 +1,11 @@
 """Models the stand-in for the rest of the gossip pool, and what its members cost the real ones.
 
 While replacements of evicted pods wait to start, members come in proportion, and each dies a fixed
-time later. Every real member gets a message for each arrival and each death. The servers may drown
-in these (server_list.py). An agent competes for its node's CPU with the loggers, which lengthens
-the flood, and drops the share of the messages for which it gets no CPU.
+time later. Every real member gets a message for each arrival, suspicion and death. The servers may
+drown in these (server_list.py). An agent competes for its node's CPU with the loggers, which
+lengthens the flood, and drops the share of the messages for which it gets no CPU.
+
+At memberlist's rate, a server also exchanges its list with a member that knows all deaths.
 
 These members do not gossip, so they are not in the pool of agents.py.
 """
@@ -16,7 +18,8 @@ import numpy as np
 from lab.experiments.rest_of_pool import RestOfPool
 from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.platform import Platform
-from lab.sim.chain.server_list import MESSAGE_CORE_S, ServerList
+from lab.sim.chain.server_list import LAN, MESSAGE_CORE_S, ServerList
+from lab.sim.formulas import push_pull_interval_ms
 
 END_OF_WAITING = (PodEvent.RUNNING, PodEvent.EVICTING, PodEvent.TERMINATING, PodEvent.DELETED)
 
@@ -36,6 +39,8 @@ class StandIn:
         self._due = 0.0  # This is `came` with its fraction, so that a low rate adds up.
         life_s = round(settings.life_s)
         self._earlier_came = deque([0] * life_s, maxlen=life_s)  # It has one entry per second.
+        self._suspected = 0
+        self._push_pulls_due = 0.0
         self._last_deaths = 0
         self._unreplaced_evictions = 0
         self._waiting_replacements: set[int] = set()
@@ -52,17 +57,45 @@ class StandIn:
         deaths = range(self.died, self._earlier_came[0])
         self.came = arrivals.stop
         self.died = deaths.stop
+        suspects = self._next_suspects()
         self._earlier_came.append(self.came)
 
         share = self._settings.join_share
         joining = [member for member in arrivals if int(share * (member + 1)) > int(share * member)]
-        self.server.simulate_second(arrivals, deaths, joining)
-        self.agent_demand_cores = MESSAGE_CORE_S * (len(arrivals) + len(deaths))
+        self.server.simulate_second(arrivals, suspects, deaths, joining)
+        self._push_pull_if_due()
+        self.agent_demand_cores = MESSAGE_CORE_S * (len(arrivals) + len(suspects) + len(deaths))
         self._last_deaths = len(deaths)
 
     def count_phantoms(self) -> int:
         """Return the lower bound that the probe on containers gives (lab/probes/poison.py)."""
         return max(0, self.server.alive_count - (self.came - self.died))
+
+    def _next_suspects(self) -> range:
+        suspect_s = round(self._settings.suspect_s)
+        if not suspect_s:
+            return range(0)
+
+        lives_shorter = suspect_s >= len(self._earlier_came)
+        suspected = self.came if lives_shorter else self._earlier_came[suspect_s]
+        suspects = range(self._suspected, suspected)
+        self._suspected = suspected
+        return suspects
+
+    def _push_pull_if_due(self) -> None:
+        """Add up the exchanges that lasting members start, and the server's that are answered."""
+        settings = self._settings
+        interval_ms = round(1000 * settings.push_pull_interval_s)
+        if not (interval_ms and self.came):
+            return
+
+        listed_by_server = self.server.alive_count + self.server.failed_count
+        theirs_ms = push_pull_interval_ms(settings.lasting_members + self.came, interval_ms)
+        own_ms = push_pull_interval_ms(listed_by_server, LAN.push_pull_ms)
+        self._push_pulls_due += 1000 / theirs_ms + settings.pass_on_share * 1000 / own_ms
+        if self._push_pulls_due >= 1:
+            self._push_pulls_due %= 1
+            self.server.push_pull(gone=range(self.died))
 
     def _follow_replacements(self, pod_changes: Iterable[PodTransition]) -> None:
         for change in pod_changes:

@@ -41,7 +41,7 @@ UNREPORTED_POD_EVENTS = (PodEvent.STARTED, PodEvent.SIGNALLED)
 
 STAND_IN_NOTE = (
     "The stand-in's members do not gossip in the model. Each only costs CPU, "
-    "and stays listed as alive if a server drops the message about its death."
+    "and stays listed as alive until a server hears of its death, or a suspicion times out."
 )
 
 ProgressCallback = Callable[[int, int], None]

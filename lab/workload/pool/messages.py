@@ -4,6 +4,7 @@ A message is one byte for its type, followed by a msgpack map. A *compound* pack
 messages. The formats are those of net.go and util.go in hashicorp/memberlist.
 """
 
+import io
 import socket
 import struct
 import uuid
@@ -26,6 +27,13 @@ _SERF_TAGS_MARK = b"\xff"
 _LENGTH = struct.Struct(">H")
 _CHECKSUM = struct.Struct(">I")
 _COMPOUND_HEADER_BYTES = 2
+_REQUEST_BYTES_MAX = 10 * 1024 * 1024
+"""This is memberlist's `maxPushStateBytes`."""
+_LZW_CODE_BITS = 9
+_LZW_CLEAR = 256
+_LZW_FIRST_PHRASE = 258
+_HEADER_CODES = 64
+"""This many LZW codes hold the header of a request. Codes get wider only after 254."""
 
 
 class Kind(IntEnum):
@@ -45,6 +53,14 @@ class Kind(IntEnum):
     CHECKSUM = 12
 
 
+class State(IntEnum):
+    """Lists the states that a member has in a list."""
+
+    ALIVE = 0
+    SUSPECT = 1
+    DEAD = 2
+
+
 _PROBE_KINDS = frozenset({Kind.PING, Kind.INDIRECT_PING, Kind.ACK, Kind.NACK})
 
 
@@ -62,17 +78,39 @@ def alive(number: int, address: str) -> bytes:
     return bytes([Kind.ALIVE]) + _pack({"Node": member_name(number), **_member(number, address)})
 
 
+def suspect(number: int) -> bytes:
+    """Return the message in which the next member reports that this one does not answer."""
+    return bytes([Kind.SUSPECT]) + _accusation(number)
+
+
 def dead(number: int) -> bytes:
     """Return the message in which the next member reports that this one has failed."""
-    fields = {"Node": member_name(number), "Incarnation": 1, "From": member_name(number + 1)}
-    return bytes([Kind.DEAD]) + _pack(fields)
+    return bytes([Kind.DEAD]) + _accusation(number)
+
+
+def _accusation(number: int) -> bytes:
+    return _pack({"Node": member_name(number), "Incarnation": 1, "From": member_name(number + 1)})
 
 
 def join(number: int, address: str) -> bytes:
     """Return what a new member sends over TCP when it joins: a list with only itself."""
-    header = {"Nodes": 1, "UserStateLen": 0, "Join": True}
-    entry = {"Name": member_name(number), "State": 0, **_member(number, address)}
-    return bytes([Kind.PUSH_PULL]) + _pack(header) + _pack(entry)
+    return list_header(1, is_join=True) + with_state([list_entry(number, address)], State.ALIVE)
+
+
+def list_header(length: int, *, is_join: bool) -> bytes:
+    """Return the start of a list that is sent over TCP, which `length` entries must follow."""
+    return bytes([Kind.PUSH_PULL]) + _pack({"Nodes": length, "UserStateLen": 0, "Join": is_join})
+
+
+def list_entry(number: int, address: str) -> bytes:
+    """Return a member's entry in a list without its last byte, which `with_state` adds."""
+    return _pack({"Name": member_name(number), **_member(number, address), "State": 0})[:-1]
+
+
+def with_state(entries: Iterable[bytes], state: State) -> bytes:
+    """Return the complete entries. In msgpack, a small number is just its own byte."""
+    state_byte = bytes([state])
+    return b"".join(entry + state_byte for entry in entries)
 
 
 def _member(number: int, address: str) -> dict[str, Any]:
@@ -143,6 +181,44 @@ def carries_gossip(packet: bytes) -> bool:
     except (IndexError, ValueError, TypeError, struct.error, msgpack.UnpackException) as error:
         raise Unreadable from error
     return kind not in _PROBE_KINDS
+
+
+def reads_push_pull(stream: io.RawIOBase) -> bool:
+    """Read a real member's request over TCP, and return whether it is a regular push/pull.
+
+    The other requests are probes, and joins with which Serf tries to reach a failed member.
+
+    Raises:
+        Unreadable: the request is cut off, too long, encrypted, or not from memberlist.
+    """
+    if stream.read(1) != bytes([Kind.COMPRESSED]):  # Consul compresses each request.
+        raise Unreadable
+
+    try:
+        request = msgpack.Unpacker(stream, raw=True, max_buffer_size=_REQUEST_BYTES_MAX).unpack()
+        start = _decompress_start(request[b"Buf"])
+        header = msgpack.Unpacker(io.BytesIO(start[1:]), raw=True).unpack()
+        return start[0] == Kind.PUSH_PULL and not header[b"Join"]
+    except (LookupError, ValueError, TypeError, msgpack.UnpackException) as error:
+        raise Unreadable from error
+
+
+def _decompress_start(compressed: bytes) -> bytes:
+    """Return the first bytes of a message that Go's compress/lzw wrote. Python has no LZW."""
+    start = compressed[: _HEADER_CODES * _LZW_CODE_BITS // 8]
+    bits = int.from_bytes(start, "little")
+    offsets = range(0, 8 * len(start) - _LZW_CODE_BITS + 1, _LZW_CODE_BITS)
+    codes = [(bits >> offset) % 2**_LZW_CODE_BITS for offset in offsets]
+
+    phrases: list[bytes] = []
+    for code in codes:
+        if code < _LZW_CLEAR:
+            phrases.append(bytes([code]))
+        elif code >= _LZW_FIRST_PHRASE:
+            # The code stands for an earlier phrase, and the first byte of the one that followed it.
+            earlier, *following = phrases[code - _LZW_FIRST_PHRASE :]
+            phrases.append(earlier + (following[0] if following else earlier)[:1])
+    return b"".join(phrases)
 
 
 def _without_checksum(packet: bytes) -> bytes:

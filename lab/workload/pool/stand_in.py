@@ -1,14 +1,14 @@
 """Does on the network what the thousands of other agents of a large pool would do.
 
-1. It gossips to every real member that a member has come, and a little later that it has died.
+1. It gossips to every real member that a member has come, is suspected, and has died.
 2. A share of the members also joins at each server, which then sends its whole list.
 3. It passes gossip on. A real member gossips to random members that it lists as alive. If most of
    those are gone, its news would never reach the few other real members, whereas in a large pool it
    reaches many. All gone members have the stand-in's address, so their packets arrive here, and a
    share of them goes on to the real members, unchanged.
-4. While such packets arrive, it repeats the deaths, as members that know the truth would.
+4. It exchanges whole lists with the real members, which repairs lost gossip (`push_pull`).
 
-It sends only to the addresses of the last `steer`, and answers no probe.
+It contacts only the addresses of the last `steer`, and answers no probe.
 """
 
 import contextlib
@@ -22,11 +22,10 @@ from dataclasses import dataclass
 
 from . import messages
 from .members import Members
+from .push_pull import PushPull
 
 GOSSIP_INTERVAL_S = 0.2
 """This is memberlist's interval on a LAN."""
-QUIET_AFTER_S = 5.0
-"""After this long without a packet, the real members have stopped gossiping to gone ones."""
 OPEN_JOINS_MAX = 64
 """At most this many joins wait for one server. Consul 1.2.2 accepts any number, and keeps a copy of
 its list for each, until it is killed for its memory. Later versions accept 128."""
@@ -46,20 +45,27 @@ class StandIn:
     """Listens on the gossip port of `address`, and runs in threads that end with the process."""
 
     def __init__(
-        self, address: str, members: Members, join_share: float, pass_on_share: float
+        self,
+        address: str,
+        members: Members,
+        push_pull: PushPull,
+        join_share: float,
+        pass_on_share: float,
     ) -> None:
         self._address = address
         self._members = members
+        self._push_pull = push_pull
         self._join_share = join_share
         self._pass_on_share = pass_on_share
 
         self._steering = _Steering()  # It is replaced as a whole, because all threads read it.
+        self._suspects = 0
+        self._joining_members = 0
         self._joins = 0
         self._join_slots: dict[str, threading.Semaphore] = defaultdict(
             lambda: threading.Semaphore(OPEN_JOINS_MAX)
         )
         self._gossip_packets = 0
-        self._last_gossip_s: float | None = None
         self._passed_on = 0
         self._unreadable = 0
 
@@ -67,7 +73,7 @@ class StandIn:
         self._socket.bind((address, messages.GOSSIP_PORT))
 
     def start(self) -> None:
-        for work in (self._gossip_forever, self._pass_on_forever):
+        for work in (self._gossip_forever, self._pass_on_forever, self._push_pull.answer_forever):
             threading.Thread(target=work, daemon=True).start()
 
     def steer(self, waiting_share: float, servers: Sequence[str], agents: Sequence[str]) -> None:
@@ -80,6 +86,10 @@ class StandIn:
         return {
             "came": self._members.came,
             "died": died,
+            "suspects": self._suspects,
+            "joins": self._joins,
+            "push_pulls_started": self._push_pull.started,
+            "push_pulls_answered": self._push_pull.answered,
             "passed_on": self._passed_on,
             "unreadable": self._unreadable,
             "cpu_s": time.process_time(),
@@ -93,29 +103,32 @@ class StandIn:
         while True:
             time.sleep(GOSSIP_INTERVAL_S)
             now_s = time.monotonic()
-            self._gossip(now_s, elapsed_s=now_s - last_s)
+            self._gossip(elapsed_s=now_s - last_s)
             last_s = now_s
 
-    def _gossip(self, now_s: float, elapsed_s: float) -> None:
+    def _gossip(self, elapsed_s: float) -> None:
         steering = self._steering
-        heard_s = self._last_gossip_s
-        hears_gossip = heard_s is not None and now_s - heard_s < QUIET_AFTER_S
-        news = self._members.advance(elapsed_s, steering.waiting_share, repeat_deaths=hears_gossip)
+        news = self._members.advance(elapsed_s, steering.waiting_share)
 
         alive = [messages.alive(number, self._address) for number in news.arrivals]
+        suspects = [messages.suspect(number) for number in news.suspects]
         dead = [messages.dead(number) for number in news.deaths]
-        for packet in messages.compound_packets([*alive, *dead]):
+        for packet in messages.compound_packets([*alive, *suspects, *dead]):
             for real_member in steering.real_members:
                 self._send(packet, real_member)
+        self._suspects += len(suspects)
 
         for number in news.arrivals:
-            if self._joins < int((number + 1) * self._join_share):
-                self._joins += 1
+            if self._joining_members < int((number + 1) * self._join_share):
+                self._joining_members += 1
                 self._start_joins(number, steering.servers)
+
+        self._push_pull.advance(elapsed_s, steering.real_members)
 
     def _start_joins(self, number: int, servers: Sequence[str]) -> None:
         for server in servers:
             if self._join_slots[server].acquire(blocking=False):
+                self._joins += 1
                 threading.Thread(target=self._join, args=(number, server), daemon=True).start()
 
     def _join(self, number: int, server: str) -> None:
@@ -145,7 +158,6 @@ class StandIn:
         if not others:
             return
 
-        self._last_gossip_s = time.monotonic()
         self._gossip_packets += 1
         if self._passed_on < int(self._gossip_packets * self._pass_on_share):
             self._send(packet, others[self._passed_on % len(others)])

@@ -27,7 +27,7 @@ class FakeStandIn:
         return self.counts()
 
     def counts(self):
-        return StandInCounts(self.came, self.died, 0, 0, 0.0, 0)
+        return StandInCounts(self.came, self.died, 0, 0, 0, 0, 0, 0, 0.0, 0)
 
 
 @pytest.fixture

@@ -1,11 +1,13 @@
 """Tests the stand-in for the rest of the gossip pool: its members, its packets, and the program."""
 
+import io
 import json
 import os
 import socket
 import struct
 import subprocess
 import sys
+import time
 import zlib
 from contextlib import ExitStack
 
@@ -18,17 +20,51 @@ from lab.adapters.pool_stand_in import packed_stand_in_code
 from lab.experiments.rest_of_pool import RestOfPool
 from lab.workload.pool import messages
 from lab.workload.pool.members import Members
-from lab.workload.pool.messages import GOSSIP_PORT, Kind
+from lab.workload.pool.messages import GOSSIP_PORT, Kind, State
 
 PING = bytes([Kind.PING]) + msgpack.packb({"SeqNo": 1})
+PUSH_PULL = messages.list_header(
+    0x1111_1111, is_join=False
+)  # LZW has a special case for such runs.
+JOIN = messages.list_header(1, is_join=True)
 
 
-def news_of(members, waiting_shares, **options):
+def pool(members, members_per_s, life_s, suspect_s=1, lasting_members=2000):
+    return Members(members, members_per_s, life_s, suspect_s, lasting_members)
+
+
+def news_of(members, waiting_shares):
     """Advance by one second for each share."""
-    return [
-        members.advance(1.0, share, **{"repeat_deaths": False} | options)
-        for share in waiting_shares
-    ]
+    return [members.advance(1.0, share) for share in waiting_shares]
+
+
+def request_of(message, *, starts_with_clear=True, padding_bytes=0):
+    """Return a short message as a request over TCP, compressed with LZW codes of 9 bits."""
+    table = {bytes([byte]): byte for byte in range(256)}
+    codes, phrase = [256] if starts_with_clear else [], b""
+    for byte in (bytes([each]) for each in message):
+        if phrase + byte not in table:
+            codes.append(table[phrase])
+            table[phrase + byte] = len(table) + 2
+            phrase = b""
+        phrase += byte
+    codes += [table[phrase], 257]
+
+    bits = sum(code << 9 * position for position, code in enumerate(codes))
+    compressed = bits.to_bytes(9 * len(codes) // 8 + 1 + padding_bytes, "little")
+    fields = {"Algo": 0, "Buf": compressed}
+    return bytes([Kind.COMPRESSED]) + msgpack.packb(fields, use_bin_type=False)
+
+
+def states_in(tcp):
+    """Read a list that is no join, and return each member's state by its name."""
+    with tcp.makefile("rb", buffering=0) as stream:
+        assert stream.read(1) == bytes([Kind.PUSH_PULL])
+        unpacker = msgpack.Unpacker(stream, raw=True)
+        header = unpacker.unpack()
+        entries = [unpacker.unpack() for _ in range(header[b"Nodes"])]
+    assert not header[b"Join"]
+    return {entry[b"Name"].decode(): entry[b"State"] for entry in entries}
 
 
 def unpacked(packet):
@@ -46,31 +82,74 @@ def unpacked(packet):
 
 
 def test_members_come_in_proportion_to_the_waiting_pods_and_up_to_their_number():
-    news = news_of(Members(250, members_per_s=100, life_s=60), [0, 0.5, 1, 0, 1, 1])
+    news = news_of(pool(250, members_per_s=100, life_s=60), [0, 0.5, 1, 0, 1, 1])
     assert [len(each.arrivals) for each in news] == [0, 50, 100, 0, 100, 0]
 
 
 def test_a_low_rate_adds_up():
-    members = Members(100, members_per_s=1, life_s=60)
+    members = pool(100, members_per_s=1, life_s=60)
     news_of(members, [0.25] * 8)
     assert members.came == 2
 
 
-def test_each_member_dies_once_after_its_life():
-    news = news_of(Members(100, members_per_s=2, life_s=3), [1, 1, 0, 0, 0, 0])
-    assert [each.deaths for each in news] == [[], [], [], [0, 1], [2, 3], []]
+def test_each_member_is_suspected_and_then_dies_after_its_life():
+    news = news_of(pool(100, members_per_s=2, life_s=3, suspect_s=2), [1, 1, 0, 0, 0, 0])
+    assert [list(each.suspects) for each in news] == [[], [0, 1], [2, 3], [], [], []]
+    assert [list(each.deaths) for each in news] == [[], [], [], [0, 1], [2, 3], []]
 
 
-@pytest.mark.parametrize("seed", range(5))
-def test_no_news_is_stale(seed):
-    shares = np.random.default_rng(seed).choice([0, 0, 0.1, 1], 200)
-    announced, dead = set(), set()
-    for news in news_of(Members(3000, members_per_s=50, life_s=4), shares, repeat_deaths=True):
-        assert announced.isdisjoint(news.arrivals)
-        assert announced.issuperset(news.deaths)
-        announced.update(news.arrivals)
-        dead.update(news.deaths)
+def test_suspicions_can_be_switched_off():
+    news = news_of(pool(2, members_per_s=2, life_s=1, suspect_s=0), [1, 0])
+    assert [(len(each.suspects), len(each.deaths)) for each in news] == [(0, 0), (0, 2)]
+
+
+@pytest.mark.parametrize("suspect_s", [0.5, 2, 4, 13])
+def test_no_news_is_stale_or_repeated(suspect_s):
+    shares = [*np.random.default_rng(1).choice([0, 0, 0.1, 1], 200), *[0] * 60]
+    announced, suspected, dead = [], [], []
+    for news in news_of(pool(3000, members_per_s=50, life_s=4, suspect_s=suspect_s), shares):
+        announced += news.arrivals
+        suspected += news.suspects
+        dead += news.deaths
+        assert len(announced) >= len(suspected) >= len(dead)
     assert len(dead) > 1000
+    assert announced == suspected == dead == list(range(len(dead)))
+
+
+def test_a_lasting_member_lists_the_dead_until_its_round_of_probes_ends():
+    members = pool(1000, members_per_s=1, life_s=10, suspect_s=4, lasting_members=100)
+    news_of(members, [1] * 100)
+
+    assert members.list_of_lasting_member(0.9) == (range(94, 100), range(90, 94), range(90))
+    assert members.list_of_lasting_member(0.2).dead == range(40, 90)
+    assert members.list_of_lasting_member(0.0).dead == range(60, 90)
+
+
+@pytest.mark.parametrize(("listed", "scale"), [(32, 1), (33, 2), (64, 2), (65, 3), (6000, 9)])
+def test_push_pull_gets_rarer_in_a_large_pool_as_in_memberlist(listed, scale):
+    members = pool(listed - 10, members_per_s=listed, life_s=1, lasting_members=10)
+    news_of(members, [1, 0, 0])
+    assert members.push_pull_scale() == scale
+
+
+@pytest.mark.parametrize("starts_with_clear", [True, False])
+@pytest.mark.parametrize("message", [PING, JOIN, PUSH_PULL])
+def test_a_push_pull_is_told_from_a_probe_and_a_join(message, starts_with_clear):
+    request = request_of(message, starts_with_clear=starts_with_clear)
+    assert messages.reads_push_pull(io.BytesIO(request)) is (message == PUSH_PULL)
+
+
+def test_a_damaged_request_raises_no_other_error():
+    chance = np.random.default_rng(1)
+    whole = request_of(PUSH_PULL)
+    unreadable = 0
+    for _ in range(2000):
+        request = whole[: chance.integers(len(whole))] + chance.bytes(chance.integers(9))
+        try:
+            messages.reads_push_pull(io.BytesIO(request))
+        except messages.Unreadable:
+            unreadable += 1
+    assert unreadable > 1800
 
 
 def test_packets_hold_every_message_in_order_and_only_the_own_address():
@@ -121,7 +200,7 @@ class Program:
             self.sockets[address].bind((address, GOSSIP_PORT))
             self.sockets[address].settimeout(30)
 
-        fields = {"address": self.address, **RestOfPool(**settings).model_dump()}
+        fields = {"address": self.address, "seed": 1, **RestOfPool(**settings).model_dump()}
         self.process = stack.enter_context(
             subprocess.Popen(
                 [sys.executable, *PYTHON_COMMAND[1:], json.dumps(fields)],
@@ -151,18 +230,54 @@ def start(tmp_path):
         yield lambda **settings: Program(stack, tmp_path, **settings)
 
 
+def test_the_program_announces_suspects_and_declares_dead_to_each_real_member(start):
+    program = start(members=1, life_s=1, suspect_s=0.5)
+    program.steer(1)
+
+    for member in program.sockets.values():
+        kinds = []
+        while len(kinds) < 3:
+            kinds += [kind for kind, _ in unpacked(member.recv(4096))]
+        assert kinds == [Kind.ALIVE, Kind.SUSPECT, Kind.DEAD]
+
+
 @pytest.mark.slow
-def test_the_program_announces_a_member_joins_with_it_and_reports_its_death(start):
-    program = start(members=1, life_s=1, join_share=1)
+def test_the_program_joins_at_a_server(start):
+    program = start(members=1, join_share=1, push_pull_interval_s=0)
     with socket.create_server((program.server, GOSSIP_PORT)) as listener:
         listener.settimeout(30)
         program.steer(1)
         with listener.accept()[0] as joiner:
             assert joiner.recv(4096) == messages.join(0, program.address)
+    assert program.steer(0)["joins"] == 1
 
-    for member in program.sockets.values():
-        news = [*unpacked(member.recv(4096)), *unpacked(member.recv(4096))]
-        assert [kind for kind, _ in news] == [Kind.ALIVE, Kind.DEAD]
+
+@pytest.mark.slow
+def test_the_program_starts_and_answers_push_pull_with_the_deaths_but_answers_no_probe(start):
+    settings = {"life_s": 1, "join_share": 0, "pass_on_share": 1, "push_pull_interval_s": 0.05}
+    program = start(members=1500, members_per_s=1000, **settings)
+    all_dead = {messages.member_name(number): State.DEAD for number in range(1500)}
+    deadline_s = time.monotonic() + 60
+
+    with socket.create_server((program.agent, GOSSIP_PORT)) as listener:
+        listener.settimeout(30)
+        program.steer(1)
+        states = {}
+        while states != all_dead:
+            assert time.monotonic() < deadline_s
+            with listener.accept()[0] as tcp:
+                states = states_in(tcp)
+
+    with socket.create_connection((program.address, GOSSIP_PORT), 30) as tcp:
+        tcp.sendall(request_of(PING))
+        assert tcp.recv(1) == b""
+    with socket.create_connection((program.address, GOSSIP_PORT), 30) as tcp:
+        tcp.sendall(request_of(PUSH_PULL, padding_bytes=1_000_000))
+        assert states_in(tcp) == all_dead
+
+    counts = program.steer(0)
+    assert (counts["suspects"], counts["push_pulls_answered"]) == (1500, 1)
+    assert counts["push_pulls_started"] > 0
 
 
 @pytest.mark.slow
