@@ -56,7 +56,7 @@ cascade: .venv/.runtime
 
 ## incident: run the cascade until the gossip pool has stayed poisoned, cure it with a new gossip key, and watch the platform recover
 incident: .venv/.runtime
-	@$(LAB) run cascade --runbook new-gossip-key --set recovery_ends_early=true --set recovery_s=600
+	@$(LAB) run incident
 
 ## baseline: run the same load without a fault; no link may fire
 baseline: .venv/.runtime

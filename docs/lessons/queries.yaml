@@ -1,41 +1,14 @@
 # yaml-language-server: $schema=../../lab/experiments/experiment.schema.json
+extends: cascade
 name: queries
 title: The cascade, with blocking queries as the load on Consul
-hypothesis: >-
-  While Kafka is away and after it is back, nodes stay Ready, pods stay where they are, and Consul answers as fast as before.
-hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
-seed: 20190115
 
-# Unlike cascade, this has no stand-in for the rest of the pool, no max_skew, and a longer flood.
-steady_s: 30      # This gives 30 samples per series.
-outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.
-flood_s: 60       # There is no synthetic log burst; the loggers only ship their backlog.
-recovery_s: 420   # Consul, Vault and the balancer fail once the nodes are back and replace their pods, which can take minutes.
-metastable_after_s: 60
-
+# Unlike cascade, this has no stand-in for the rest of the pool, no max_skew, and a longer flood on all nodes.
 workload:
-  pods: 10
-  services: per-pod
-  watches: 2000           # One pod's change wakes 200 of these blocking queries.
-  requests_per_s: 4
-  lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
-  backlog_s: 600          # The lab adapts this to the cost of a line, so that the flood lasts about 110 s on any machine.
-  through: balancer
-
-shape:
-  cap_multiple: 2.4         # The nodes are about 40 % full.
-  cap_period_s: 0.5         # With shorter periods the kubelet gets far more than its weight allows.
-  pods_weight: 120          # The lab's choice, so that a flood starves the kubelet. A host with 96 cores has 96 at most.
-  pinned: true              # Otherwise the kubelet also uses this machine's idle cores.
-  core_cap_cores: 0.3
-  consul_cap_multiple: 3.0  # This is enough for one pod's change at a time.
-  node_grace_period_s: 20   # A pod's start delays its node's heartbeat by less than that.
-
-faults:
-  - fault: pause-broker
-    inject_at_s: 0
-    heal_at_s: 60
-
-expected:
-  verdict: deviated
-  links: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9]
+  watches: 2000   # One pod's change wakes 200 of these blocking queries.
+  backlog_nodes_share: 1
+  drain_s: 110
+kubernetes:
+  max_skew: 0
+rest_of_pool:
+  members: 0

@@ -1,38 +1,15 @@
 # yaml-language-server: $schema=../../lab/experiments/experiment.schema.json
+extends: queries.yaml
 name: quota
 title: A real shipper sends its backlog under a quota on Kafka
-hypothesis: >-
-  While Kafka is away and after it is back, nodes stay Ready, pods stay where they are, and Consul answers as fast as before.
-hypothesis_links: [3, 4, 6]
-seed: 20190115
-steady_s: 30
-outage_s: 60
-flood_s: 60
-recovery_s: 420
-metastable_after_s: 60
 workload:
-  pods: 10
-  services: per-pod
-  watches: 2000
-  requests_per_s: 4
-  lines_per_request: 150
   backlog_s: 310
-  through: balancer
 shape:
   cap_multiple: 2.1
-  cap_period_s: 0.5
-  pinned: true
-  core_cap_cores: 0.3
-  consul_cap_multiple: 3.0
-  node_grace_period_s: 20
+  pods_weight: 96
   adapt: false
   kubelet_housekeeping_s: 2
-faults:
-  - fault: pause-broker
-    inject_at_s: 0
-    heal_at_s: 60
-expected:
-  verdict: held
-  links: []
 kafka:
   quota: true
+expected:
+  verdict: held

@@ -80,7 +80,9 @@ def _advice_on_unsimulated(experiment: Experiment, settings: Sequence[FieldSetti
         return _USE_CONTAINERS  # Other settings would not help.
 
     # A further `--set` would not override an option such as `--fix`.
-    set_by_options = [setting.path for setting in settings if setting.path in experiment.user_set]
+    set_by_options = [
+        setting.path for setting in settings if experiment.is_set_by_option(setting.path)
+    ]
     if set_by_options:
         return f"{_USE_CONTAINERS}, or without the option that sets {' and '.join(set_by_options)}"
 
@@ -117,8 +119,10 @@ def check_for_existing_cluster(experiment: Experiment) -> None:
         why_kind[action.name] = action.only_on_kind
     for setting in iter_settings(experiment):
         if not setting.is_default:
-            why_kind[setting.path] = setting.traits.needs_kind
-    if _PODS_WEIGHT_FIELD in experiment.user_set:  # A file's own value is for its runs on kind.
+            is_option = experiment.is_set_by_option(setting.path)
+            line = "" if is_option else f"{experiment.origin_of(setting.path)}: "
+            why_kind[line + setting.path] = setting.traits.needs_kind
+    if experiment.is_set_by_option(_PODS_WEIGHT_FIELD):  # A file's value is for its runs on kind.
         why_kind[_PODS_WEIGHT_FIELD] = "the lab sets CPU weights only on its own nodes"
     for limit in experiment.limits_that_need(Need.OWN_CLUSTER):
         why_kind[f"the limit {limit.name}"] = f"{limit.series} needs {Need.OWN_CLUSTER}"

@@ -16,7 +16,7 @@ from urllib.parse import unquote
 import typer
 
 from lab.backends.dispatch import format_run_command
-from lab.backends.existing.consul_load import changes_without_stand_in
+from lab.backends.existing.adaptation import changes_without_stand_in
 from lab.backends.judging import NOT_AS_EXPECTED_EXIT_CODE, UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import OptionalRemoteTarget, with_context_options
 from lab.cli.help import flag, register_command
@@ -33,6 +33,7 @@ from lab.cli.sweep_commands import container_runner
 from lab.core import screen
 from lab.core.files import write_atomically
 from lab.experiments.load import ExperimentSource, read_source
+from lab.experiments.overrides import overridden_by
 from lab.live.console import LabConsole, terminal
 from lab.studies.edge import answer, exports
 from lab.studies.edge.arguments import SHIPPER_SEARCH_RANGE, parse_search, shipper_settings
@@ -183,8 +184,8 @@ def edge(  # noqa: PLR0913  # Typer needs one parameter per option.
 def _experiment_loader(
     source: ExperimentSource, plan: StudyPlan, folder: Path, *, existing_cluster: bool
 ) -> ExperimentLoader:
-    cluster_changes = changes_without_stand_in(source) if existing_cluster else []
-    loader = ExperimentLoader(source, [*cluster_changes, *plan.changes])
+    changes = changes_without_stand_in(source, plan.changes) if existing_cluster else plan.changes
+    loader = ExperimentLoader(source, changes)
     return loader.with_stored_experiments(plan, parse_variants((), plan.arms), folder)
 
 
@@ -282,7 +283,8 @@ def _next_steps(spec: SearchSpec, result: SearchResult, folder: Path) -> list[tu
     if spec.plan.experiment == "-":
         return []
     variant = spec.planned_run(spec.arms[0], 1, run.value).variant
-    command = format_run_command(spec.plan.experiment, [*spec.plan.changes, *variant.settings])
+    settings = overridden_by(spec.plan.changes, variant.settings)
+    command = format_run_command(spec.plan.experiment, settings)
     return [(command, f"try the settings of {description} on containers")]
 
 

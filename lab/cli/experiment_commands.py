@@ -20,8 +20,7 @@ from lab.core import screen
 from lab.core.errors import Command, Refused
 from lab.core.formatting import pluralize
 from lab.experiments.dump import (
-    copy_with_overrides,
-    experiment_name_for,
+    extending_file,
     write_new_file,
     yaml_with_defaults,
 )
@@ -42,7 +41,7 @@ NewFileArgument = Annotated[
 BaseOption = Annotated[
     str,
     typer.Option(
-        "--from", help="experiment to copy", autocompletion=completion.complete_experiment
+        "--from", help="experiment to extend", autocompletion=completion.complete_experiment
     ),
 ]
 ExperimentsArgument = Annotated[
@@ -143,19 +142,18 @@ def show_command(
 def new_command(
     file: NewFileArgument, base: BaseOption = "cascade", changes: SetOption = None
 ) -> None:
-    """Create an experiment file from an existing experiment.
+    """Create an experiment file that extends an existing experiment.
 
-    Keeps its comments. The first line names the schema, so that editors with a YAML extension
-    complete, explain and check every field. Never overwrites a file.
+    The file has only the fields of `--set`, and inherits the others. Its first line names the
+    schema, so that editors with a YAML extension complete, explain and check every field. Never
+    overwrites a file.
     """
     if file.suffix.casefold() not in {".yaml", ".yml"}:
         advice = shlex.join(["lab", "experiments", "new", f"{file}.yaml"])
         raise Refused(f"write the experiment {file}", "the name does not end in .yaml", advice)
 
-    changes = changes or []
-    source = read_source(base)
-    write_new_file(file, copy_with_overrides(file, source, changes))
-    print_notices(load_experiment(source, [f"name={experiment_name_for(file)}", *changes]))
+    write_new_file(file, extending_file(file, read_source(base), changes or []))
+    print_notices(load_experiment(str(file)))
 
     path = str(file) if file.is_absolute() else f"./{file}"
     terminal().text(f"wrote {file}; run it with: " + Command(f"lab run {shlex.quote(path)}"))

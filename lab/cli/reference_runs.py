@@ -61,4 +61,4 @@ def read_experiment_without_seed(folder: Path) -> Experiment:
         experiment = Experiment.model_validate_json(file.read_text(encoding="utf-8"))
     except (OSError, ValueError) as error:
         raise Refused(tried, str(error), "restore the file, or leave out this run") from error
-    return experiment.model_copy(update={"seed": 0})
+    return experiment.model_copy(update={"seed": 0, "adaptable": []})

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends.existing.adaptation import changes_for_existing_cluster
 from lab.backends.judging import UNKNOWN_VERDICT_EXIT_CODE
 from lab.cli.context_options import CONTEXT_OPTION_GROUP, OptionalRemoteTarget, with_context_options
 from lab.cli.help import SWEEP_EXIT_CODES, flag, register_command, repeatable

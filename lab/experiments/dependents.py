@@ -1,4 +1,4 @@
-"""Finds the values of an experiment that must follow when an override changes another value.
+"""Finds the values of an experiment that must follow when another value changes.
 
 For example, a fault that is healed at the end of the outage phase should still end with that phase
 after `--set outage_s=90`. The functions here compare an experiment's fields before and after a
@@ -6,14 +6,12 @@ change. Those fields are converted but not yet validated, so values of a wrong t
 """
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import dataclass
 from itertools import accumulate
 from typing import Any
 
 from lab.experiments.experiment import Experiment
 from lab.experiments.locations import Location
 from lab.experiments.model import Workload
-from lab.faults.fault import Action
 
 Fields = Mapping[str, Any]
 """The fields of an experiment, or of one entry of a list, as plain dicts, lists and scalars."""
@@ -21,24 +19,11 @@ Fields = Mapping[str, Any]
 BACKLOG = ("workload", "backlog_s")
 OUTAGE = ("outage_s",)
 PHASE_LENGTH_FIELDS = ("outage_s", "flood_s", "recovery_s")
+CAUSES = (*((name,) for name in PHASE_LENGTH_FIELDS), ("workload", "pods"))
+"""Other values follow these fields."""
 
-
-@dataclass(frozen=True, slots=True)
-class _TimeField:
-    """Names a time that each entry of a list can have, in seconds after the steady phase."""
-
-    list_name: str
-    name: str
-    default_s: float | None = None
-
-
-_TIMES_THAT_FOLLOW_PHASES = (
-    _TimeField("faults", "heal_at_s"),
-    _TimeField("remedies", "inject_at_s"),
-    _TimeField("remedies", "heal_at_s", Action.model_fields["heal_at_s"].default),
-    _TimeField("limits", "from_s"),
-    _TimeField("limits", "to_s"),
-)
+_TIMES_THAT_FOLLOW_PHASES = (("faults", "heal_at_s"), ("limits", "from_s"), ("limits", "to_s"))
+"""The entries of these lists have these times, in seconds after the steady phase."""
 
 
 def dependent_changes(before: Fields, after: Fields) -> dict[Location, float]:
@@ -51,21 +36,24 @@ def dependent_changes(before: Fields, after: Fields) -> dict[Location, float]:
 
 def _moved_times(before: Fields, after: Fields) -> dict[Location, float]:
     """Keep each time that was exactly at the end of a phase at the end of that phase."""
-    old_ends_s = _phase_ends_s(before)
     new_ends_s = _phase_ends_s(after)
-    if not old_ends_s or not new_ends_s:
+    if new_ends_s is None or new_ends_s == _phase_ends_s(before):
         return {}
 
-    moved: dict[Location, float] = {}
-    for field in _TIMES_THAT_FOLLOW_PHASES:
-        for index, entry in _list_entries(after, field.list_name):
-            at_s = entry.get(field.name, field.default_s)
-            if not at_s or at_s not in old_ends_s:
-                continue
-            new_at_s = new_ends_s[old_ends_s.index(at_s)]
-            if new_at_s != at_s:
-                moved[field.list_name, index, field.name] = new_at_s
-    return moved
+    return {
+        location: new_ends_s[phase]
+        for location, phase in times_at_phase_ends(after, phases_of=before)
+    }
+
+
+def times_at_phase_ends(fields: Fields, phases_of: Fields) -> Iterator[tuple[Location, int]]:
+    """Yield each time in `fields` that ends a phase of `phases_of`, with that phase's index."""
+    ends_s = _phase_ends_s(phases_of) or []
+    for list_name, name in _TIMES_THAT_FOLLOW_PHASES:
+        for index, entry in _list_entries(fields, list_name):
+            at_s = entry.get(name)
+            if at_s and at_s in ends_s:
+                yield (list_name, index, name), ends_s.index(at_s)
 
 
 def _changed_pods_high(before: Fields, after: Fields) -> dict[Location, float]:
@@ -78,17 +66,12 @@ def _changed_pods_high(before: Fields, after: Fields) -> dict[Location, float]:
     return {("faults", index, "pods_high"): pods for index, fault in faults if "pods_high" in fault}
 
 
-def ends_time_lapse(before: Fields, after: Fields, set_by_user: Collection[Location]) -> bool:
-    """Return whether the overrides ask for an outage in real time instead of a time-lapse.
-
-    They do if they set the outage's length or change Kafka's faults, but leave the backlog alone.
-    """
+def ends_time_lapse(before: Fields, after: Fields, written: Collection[Location]) -> bool:
+    """Return whether a change sets the outage's length or Kafka's faults, as for real time."""
     workload = after.get("workload")
     if not isinstance(workload, Mapping) or not workload.get("backlog_s"):
         return False
-    if BACKLOG in set_by_user or ("workload",) in set_by_user:
-        return False
-    return OUTAGE in set_by_user or _broker_faults(before) != _broker_faults(after)
+    return OUTAGE in written or _broker_faults(before) != _broker_faults(after)
 
 
 def outage_needed_s(fields: Fields) -> float | None:
@@ -108,8 +91,9 @@ def outage_needed_s(fields: Fields) -> float | None:
 
 
 def _broker_faults(fields: Fields) -> list[Fields]:
-    faults = _list_entries(fields, "faults")
-    return [fault for _, fault in faults if str(fault.get("fault")).endswith("-broker")]
+    default_times = {"inject_at_s": 0, "heal_at_s": fields.get("outage_s")}
+    faults = [{**default_times, **fault} for _, fault in _list_entries(fields, "faults")]
+    return [fault for fault in faults if str(fault.get("fault")).endswith("-broker")]
 
 
 def _phase_ends_s(fields: Fields) -> list[float] | None:

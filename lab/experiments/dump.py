@@ -1,8 +1,8 @@
 """Writes experiments as YAML.
 
-`copy_with_overrides` makes a new file from an existing experiment, and keeps its comments.
-`yaml_with_defaults` shows an experiment with every default filled in. Both texts begin with a
-comment that points editors to the schema.
+`extending_file` makes a short file that extends an existing experiment. `yaml_with_defaults` shows
+an experiment with every default filled in. Both texts begin with a comment that points editors to
+the schema.
 """
 
 import io
@@ -13,73 +13,60 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from pydantic_core import to_jsonable_python
 from ruamel.yaml import YAML
-from ruamel.yaml.comments import CommentedMap
 
 from lab.core.errors import Command, Refused
-from lab.core.paths import project
+from lab.core.paths import expand_user, project
 from lab.experiments.experiment import Experiment
-from lab.experiments.load import SCHEMA_PATH, ExperimentSource, read_source, validate_experiment
-from lab.experiments.locations import Location
+from lab.experiments.load import (
+    SCHEMA_PATH,
+    STANDARD_INPUT,
+    ExperimentSource,
+    is_builtin,
+    load_experiment,
+    name_from_path,
+)
 from lab.experiments.model import NAME_PATTERN
-from lab.experiments.overrides import apply_overrides
-from lab.experiments.yaml_source import scalars_as_text_parser
+from lab.experiments.traits import iter_settings
 
 SCHEMA_COMMENT = "# yaml-language-server: $schema="
 """The start of a first line that tells an editor's YAML language server which schema to use."""
 YAML_LINE_WIDTH = 120
 
-_AFTER_VALUE = 2
-"""ruamel.yaml keeps a list of comments for each key. The one after the value has this index."""
+_ADAPTABLE_COMMENT = "# The lab may change these values. To keep one, take it off the list."
 
 
-def copy_with_overrides(
-    target: Path, base: str | ExperimentSource, overrides: Sequence[str]
-) -> str:
-    """Return the text of a new experiment: a copy of `base` with a new name and the overrides.
-
-    Args:
-        target: the path of the new file, after which the experiment is named.
-        base: an existing experiment, or its name or path.
-        overrides: `a.b=value`, as for a run.
+def extending_file(target: Path, base: ExperimentSource, overrides: Sequence[str]) -> str:
+    """Return the text of a new file at `target` that extends `base` with the overrides.
 
     Raises:
-        Refused: `base` does not exist, or the result is not a valid experiment.
+        Refused: the result is not a valid experiment.
     """
-    source = read_source(base) if isinstance(base, str) else base
-    tree = source.parse_tree()
+    experiment = load_experiment(base, [f"name={experiment_name_for(target)}", *overrides])
+    if base.name == STANDARD_INPUT:  # There is no file to extend.
+        return yaml_with_defaults(experiment)
 
-    tree["name"] = experiment_name_for(target)
-    changed = apply_overrides(tree, overrides).changed
-    validate_experiment(tree, changed, source.name)
+    # A file that writes the verdict inherits nothing else of `expected`.
+    has_own_verdict = experiment.is_set_by_option("expected.verdict")
+    fields: dict[str, Any] = {"extends": _parent_name(base.name, target)}
+    for setting in iter_settings(experiment):
+        group, _, name = setting.path.rpartition(".")
+        must_repeat = has_own_verdict and group == "expected" and not setting.is_default
+        if must_repeat or experiment.is_set_by_option(setting.path):
+            parent = fields.setdefault(group, {}) if group else fields
+            parent[name] = to_jsonable_python(setting.value)
 
-    # The comment on a changed line explains the old value.
-    for location in changed:
-        _remove_line_comment(tree, location)
-
-    # The base's own path to the schema need not be valid from the new file's folder.
-    text = _to_yaml(tree, scalars_as_text_parser())
-    if text.startswith(SCHEMA_COMMENT):
-        _, text = text.split("\n", 1)
-    return f"{SCHEMA_COMMENT}{schema_path_for(target)}\n{text}"
+    hint = f"# Add what differs. To see all: lab experiments show {shlex.quote(target.name)}"
+    return f"{SCHEMA_COMMENT}{schema_path_for(target)}\n{_to_yaml(fields)}{hint}\n"
 
 
-def _remove_line_comment(tree: CommentedMap, location: Location) -> None:
-    *parent_keys, field = location
-    group: Any = tree
-    try:
-        for key in parent_keys:
-            group = group[key]
-    except (LookupError, TypeError):
-        return  # A later override has replaced the list or group that had this field.
-    if not isinstance(group, CommentedMap) or field not in group.ca.items:
-        return
-
-    # The parser keeps this comment in one piece with those on the lines below, which must stay.
-    comment = group.ca.items[field][_AFTER_VALUE]
-    if comment:
-        _, _, later_lines = comment.value.partition("\n")
-        comment.value = "\n" + later_lines
+def _parent_name(base: str, target: Path) -> str:
+    """Return how the file `target` names its parent: a path counts from that file's folder."""
+    if is_builtin(base):
+        return base
+    path = os.path.relpath(expand_user(base).resolve(), target.resolve().parent)
+    return f"./{path}" if is_builtin(path) else path
 
 
 def experiment_name_for(target: Path) -> str:
@@ -88,7 +75,7 @@ def experiment_name_for(target: Path) -> str:
     Raises:
         Refused: the file's name does not begin with a letter, or is too long.
     """
-    name = re.sub(r"[^a-z0-9]+", "-", target.stem.casefold()).strip("-")
+    name = name_from_path(target)
     if re.match(NAME_PATTERN, name):
         return name
 
@@ -125,7 +112,8 @@ def write_new_file(target: Path, text: str) -> None:
 
 def yaml_with_defaults(experiment: Experiment) -> str:
     """Return YAML with every default filled in, which runs from any folder of this machine."""
-    text = _to_yaml(experiment.model_dump(mode="json"), YAML())
+    text = _to_yaml(experiment.model_dump(mode="json"))
+    text = text.replace("\nadaptable:\n", f"\n{_ADAPTABLE_COMMENT}\nadaptable:\n")
     return f"{SCHEMA_COMMENT}{SCHEMA_PATH}\n{text}"
 
 
@@ -138,7 +126,8 @@ def schema_path_for(target: Path) -> str:
     return str(SCHEMA_PATH)
 
 
-def _to_yaml(tree: object, yaml: YAML) -> str:
+def _to_yaml(tree: object) -> str:
+    yaml = YAML()
     yaml.width = YAML_LINE_WIDTH
     yaml.indent(mapping=2, sequence=4, offset=2)
 

@@ -1,34 +1,36 @@
 """Defines `Experiment`: the fields of `lab.experiments.model`, checked against each other.
 
-An experiment also remembers how it was loaded: which fields the user has set, and what the user
+An experiment also remembers how it was loaded: where each value was written, and what the user
 should be told about them.
 """
 
-from collections.abc import Iterable
-from dataclasses import dataclass, field, replace
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 
 from pydantic import PrivateAttr, ValidationInfo, model_validator
 
 from lab.experiments.consistency import check_consistency
 from lab.experiments.fault_times import set_default_heals
+from lab.experiments.locations import Location, find_origin, overlaps, parse_location
 from lab.experiments.model import ExperimentFields
 
 
 @dataclass(frozen=True, slots=True)
-class _ValueOrigin:
+class LoadRecord:
     """Records how an experiment was loaded.
 
     The fields are not compared, so that experiments with equal values are always equal.
     """
 
-    user_set: frozenset[str] = field(default=frozenset(), compare=False)
+    origins: Mapping[Location, str] = field(default_factory=dict, compare=False)
+    overridden: tuple[Location, ...] = field(default=(), compare=False)
     notices: tuple[str, ...] = field(default=(), compare=False)
 
 
 class Experiment(ExperimentFields):
     """An experiment has four phases: steady, outage, flood and recovery."""
 
-    _origin: _ValueOrigin = PrivateAttr(_ValueOrigin())
+    _record: LoadRecord = PrivateAttr(LoadRecord())
 
     @model_validator(mode="after")
     def _complete_and_check(self, info: ValidationInfo) -> "Experiment":
@@ -39,27 +41,24 @@ class Experiment(ExperimentFields):
         return self
 
     @property
-    def user_set(self) -> frozenset[str]:
-        """Return the paths of the overridden fields, such as `shape.cap_multiple`.
+    def load_record(self) -> LoadRecord:
+        """Return how this was loaded. That survives `model_copy`, but is not stored with a run."""
+        return self._record
 
-        The lab never adapts these fields to the machine. The paths survive `model_copy`, but are
-        not stored with the run.
-        """
-        return self._origin.user_set
-
-    def with_user_set(self, paths: Iterable[str]) -> "Experiment":
-        """Return a copy in which `user_set` has these paths."""
+    def with_load_record(self, record: LoadRecord) -> "Experiment":
         copy = self.model_copy()
-        copy._origin = replace(self._origin, user_set=frozenset(paths))
+        copy._record = record
         return copy
+
+    def is_set_by_option(self, path: str) -> bool:
+        """Return whether an option such as `--set` has set this field, or a part of it."""
+        return overlaps(parse_location(path), self._record.overridden)
+
+    def origin_of(self, path: str) -> str:
+        """Return where a field was written, such as `line 12` or `--set workload.pods=40`."""
+        return find_origin(parse_location(path), self._record.origins)
 
     @property
     def notices(self) -> tuple[str, ...]:
         """Return a sentence for each consequence of the settings that the user may not expect."""
-        return self._origin.notices
-
-    def with_notice(self, notice: str) -> "Experiment":
-        """Return a copy that has this sentence at the end of its `notices`."""
-        copy = self.model_copy()
-        copy._origin = replace(self._origin, notices=(*self.notices, notice))
-        return copy
+        return self._record.notices

@@ -13,12 +13,11 @@ from typing import Any
 
 from pydantic import ValidationError
 from pydantic_core import ErrorDetails
-from ruamel.yaml.comments import CommentedMap
 
 from lab.core.redaction import redact_argument
 from lab.core.units import unit_of_name
 from lab.experiments.fields import all_fields, allowed_values_at
-from lab.experiments.locations import Location, format_location, is_within, parse_location
+from lab.experiments.locations import Location, find_origin, format_location, parse_location
 from lab.experiments.schema import KIND_FIELD_BY_LIST, schema_at
 from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 
@@ -48,23 +47,19 @@ class _Problem:
 
 
 def explain_errors(
-    error: ValidationError,
-    written: Mapping[str, Any],
-    tree: CommentedMap,
-    changed: Mapping[Location, str],
+    error: ValidationError, written: Mapping[str, Any], origins: Mapping[Location, str]
 ) -> list[str]:
     """Return one sentence for each error of a validation.
 
     Args:
         error: the result of validating an experiment or a runbook.
         written: the fields as text, before their conversion.
-        tree: the same fields with their line numbers.
-        changed: the override that changed each location.
+        origins: where each value was written, such as `line 12` or `--set workload.pods=0`.
     """
     sentences = []
     for details in error.errors(include_url=False):
         problem = _to_problem(details)
-        origin = _describe_origin(problem, tree, changed)
+        origin = find_origin(problem.location, origins)
         sentences.append(f"{origin}: {_describe_problem(problem, written)}")
     return sentences
 
@@ -92,36 +87,6 @@ def _to_problem(details: ErrorDetails) -> _Problem:
     return _Problem(error_type, message, details["input"], location, kind)
 
 
-def _describe_origin(problem: _Problem, tree: CommentedMap, changed: Mapping[Location, str]) -> str:
-    """Return where the wrong value was written: `--set workload.pods=0`, or `line 12`."""
-    for location, override in changed.items():
-        if is_within(problem.location, location):
-            return f"--set {redact_argument(override)}"
-
-    # With `--set worklod.pods=5`, the unknown field is the group above the overridden location.
-    if problem.error_type == "extra_forbidden":
-        for location, override in changed.items():
-            if is_within(location, problem.location):
-                return f"--set {redact_argument(override)}"
-
-    return f"line {_line_number(tree, problem.location)}"
-
-
-def _line_number(tree: CommentedMap, location: Location) -> int:
-    """Return the line, counted from 1, of the deepest part of `location` that is in the file."""
-    line = 1
-    branch: Any = tree
-    for key in location:
-        try:
-            is_group = isinstance(branch, CommentedMap)
-            position = branch.lc.key(key) if is_group else branch.lc.item(key)
-            line = position[0] + 1
-            branch = branch[key]
-        except (KeyError, IndexError, TypeError, AttributeError):
-            break
-    return line
-
-
 def _describe_problem(problem: _Problem, written: Mapping[str, Any]) -> str:
     field = format_location(problem.location)
 
@@ -145,7 +110,8 @@ def _describe_problem(problem: _Problem, written: Mapping[str, Any]) -> str:
 
 def _describe_unknown_field(problem: _Problem) -> str:
     group_schema = schema_at(problem.location[:-1], problem.kind)
-    known_names = sorted(group_schema.get("properties", {}))
+    loader_fields = ["extends"] if len(problem.location) == 1 else []
+    known_names = sorted([*group_schema.get("properties", {}), *loader_fields])
     allowed = ", ".join(known_names)
 
     suggestion = _suggest_field(str(problem.location[-1]).casefold(), known_names)

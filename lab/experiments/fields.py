@@ -4,6 +4,7 @@ Error messages, `lab experiments fields`, the shell's completion and the manual 
 and editors get the published schema. All of them come from `lab.experiments.schema`, so they agree.
 """
 
+import copy
 import json
 import math
 from collections.abc import Iterator, Sequence
@@ -24,6 +25,10 @@ from lab.experiments.schema import (
 
 ANY_INDEX = "N"
 """This stands for the index of an entry in a list, as in `faults.N.heal_at_s`."""
+
+EXTENDS_DESCRIPTION = (
+    "name or path of the experiment from which this file inherits every field that it leaves out"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +53,16 @@ class FieldDoc:
 def schema_text() -> str:
     """Return the published schema. A test checks that experiment.schema.json has this text."""
     schema = {"$schema": "https://json-schema.org/draft/2020-12/schema", **experiment_schema()}
+    schema = copy.deepcopy(schema)
+
+    # The loader resolves `extends`, so the model does not know it.
+    extends = {"type": "string", "description": EXTENDS_DESCRIPTION}
+    schema["properties"] = {"extends": extends, **schema["properties"]}
+
+    # A file may leave to its parent what is otherwise required.
+    complete = {key: schema.pop(key) for key in ("required", "if", "else")}
+    complete["properties"] = {"expected": {"required": schema["$defs"]["Expected"].pop("required")}}
+    schema.update({"if": {"required": ["extends"]}, "else": complete})
     return json.dumps(schema, indent=2) + "\n"
 
 

@@ -1,37 +1,44 @@
 """Loads an experiment by name, by path or from standard input.
 
-Loading has three steps: read the text, apply the *overrides* (the `a.b=value` of each `--set`),
-and validate the result. Until the last step, the experiment is a *tree*: parsed YAML that still
-has its line numbers, so that an error can name the line, the field and the allowed values.
+Loading has three steps: read the file and those that it `extends`, apply the *overrides* (the
+`a.b=value` of each `--set`), and validate the result. Until the last step, the experiment is a
+*draft*, which knows where each value was written, so that an error can name the line.
 """
 
 import copy
 import difflib
 import functools
+import re
 import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Any
 
 from pydantic import ValidationError
-from ruamel.yaml.comments import CommentedMap
 
 from lab.core.credentials import passwords_in_assignments
 from lab.core.errors import Command, Refused
 from lab.core.paths import expand_user
 from lab.core.redaction import redact_url_passwords
-from lab.experiments.coerce import coerce_to_field_types
-from lab.experiments.experiment import Experiment
+from lab.experiments.draft import Draft, file_assignments
+from lab.experiments.experiment import Experiment, LoadRecord
 from lab.experiments.explain import PROBLEM_SEPARATOR, explain_errors
 from lab.experiments.fault_times import short_fault_warnings
 from lab.experiments.hypothesis import bypassed_fault_warnings, with_default_hypothesis
 from lab.experiments.links import LINK_MODULES
-from lab.experiments.locations import Location, format_location, is_within
-from lab.experiments.overrides import apply_overrides
+from lab.experiments.locations import Location, find_origin, format_location
+from lab.experiments.overrides import parse_override
 from lab.experiments.relative_paths import resolve_relative_paths
 from lab.experiments.shipper import ShipperInput
 from lab.experiments.time_lapse import real_time_notice
-from lab.experiments.yaml_source import FILE_BYTES_MAX, decode_text, parse_fields, to_plain_data
+from lab.experiments.yaml_source import (
+    FILE_BYTES_MAX,
+    decode_text,
+    line_origins,
+    parse_fields,
+    to_plain_data,
+)
 
 PACKAGE_FOLDER = Path(__file__).resolve().parent
 SCHEMA_PATH = PACKAGE_FOLDER / "experiment.schema.json"
@@ -43,37 +50,39 @@ EXPERIMENTS = {path.stem: path for path in sorted((PACKAGE_FOLDER / "builtin").g
 FILE_EXTENSIONS = (".yaml", ".yml", ".json")
 """Error messages suggest files with these extensions. Any other file can be loaded too."""
 SUGGESTED_FILES_MAX = 5
+STANDARD_INPUT = "from standard input"
+"""The name in messages of an experiment that was piped in."""
+PARENTS_MAX = 20
+"""The longest chain of `extends`. Chosen: the lessons need three parents."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class ExperimentSource:
     """Holds the text of an experiment.
 
-    The text is read only once, because a pipe cannot be read again and a file may be edited in the
-    meantime.
+    The text and its parents are read only once, because a pipe cannot be read again and a file may
+    be edited in the meantime.
 
     Args:
-        name: the name or path that messages show.
+        name: the name or path that messages show. If it is a path, the parent, components and a
+            shipper's files are looked for in the same folder.
         text: the complete text.
     """
 
     name: str
     text: str
 
-    def parse_tree(self) -> CommentedMap:
-        """Parse the text into a new tree, which the caller may change.
+    def draft(self, overrides: Sequence[str] = ()) -> Draft:
+        """Return the unvalidated fields, with those of the parents and with the overrides.
 
         Raises:
-            Refused: the text is not YAML with fields.
+            Refused: a file or an override cannot be read.
         """
-        what = f"read the experiment {self.name}"
-        if is_builtin(self.name):
-            return copy.deepcopy(_parse_builtin(self.text, what))
-        return parse_fields(self.text, what)
+        return self._file_draft.with_layer([parse_override(override) for override in overrides])
 
-
-_parse_builtin = functools.cache(parse_fields)
-"""A study loads its experiment for every run, and copying takes a third of the time of parsing."""
+    @functools.cached_property
+    def _file_draft(self) -> Draft:
+        return _read_draft(self, children=())
 
 
 def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = ()) -> Experiment:
@@ -88,43 +97,85 @@ def load_experiment(source: str | ExperimentSource, overrides: Sequence[str] = (
     if isinstance(source, str):
         source = read_source(source)
 
-    tree = source.parse_tree()
-    applied = apply_overrides(tree, overrides)
-    experiment = validate_experiment(tree, applied.changed, source.name)
+    draft = source.draft(overrides)
+    experiment = _validate(draft, source.name).model_copy(update={"adaptable": draft.adaptable})
 
-    for notice in _notices(experiment, applied.dropped_backlog_s):
-        experiment = experiment.with_notice(notice)
-    return experiment.with_user_set(_overridden_fields(experiment, applied.changed))
+    overridden = tuple(parse_override(override).location for override in overrides)
+    notices = tuple(_notices(experiment, draft))
+    return experiment.with_load_record(LoadRecord(draft.origins, overridden, notices))
 
 
-def validate_experiment(
-    tree: CommentedMap, changed: Mapping[Location, str], name: str
-) -> Experiment:
-    """Validate a tree, and return its experiment.
+def _read_draft(source: ExperimentSource, children: Sequence[str]) -> Draft:
+    """Return a file's fields on top of its parents'. `children` are the files that extend it."""
+    cached_fields, origins = _parse(source.text, f"read the experiment {source.name}")
+    fields = copy.deepcopy(cached_fields)
+    if children:
+        origins = {location: f"{line} of {source.name}" for location, line in origins.items()}
+    if not is_builtin(source.name):
+        resolve_relative_paths(fields, expand_user(source.name).parent)
 
-    Args:
-        tree: the parsed file, with the overrides applied.
-        changed: the override that changed each location, for the messages.
-        name: the name in messages. If it is a path, components and a shipper's files are looked
-            for in the same folder.
+    if "extends" not in fields:
+        return Draft(fields, origins)
 
-    Raises:
-        Refused: the tree is not a valid experiment. The message lists every error.
-    """
-    written = to_plain_data(tree)
-    fields = coerce_to_field_types(written)
-    if not is_builtin(name):
-        resolve_relative_paths(fields, expand_user(name).parent, overridden=changed)
+    chain = [*children, source.name]
+    parent = _read_parent(fields.pop("extends"), chain, find_origin(("extends",), origins))
+
+    # Under its parent's name, a variant's runs could not be told from those of the parent.
+    fields.setdefault("name", name_from_path(Path(source.name)))
+
+    draft = _read_draft(parent, chain).with_layer(list(file_assignments(fields, origins)))
+    draft.origins.pop(("name",))
+    draft.origins.update(origins)
+    return draft
+
+
+@functools.lru_cache(maxsize=64)  # The lab loads the built-in experiments many times.
+def _parse(text: str, what: str) -> tuple[dict[str, Any], dict[Location, str]]:
+    tree = parse_fields(text, what)
+    return to_plain_data(tree), dict(line_origins(tree))
+
+
+def _read_parent(name: object, chain: Sequence[str], origin: str) -> ExperimentSource:
+    """Read the experiment that the last file of `chain` names in `extends`."""
+    what = f"read the experiment {chain[0]}"
+    if not isinstance(name, str) or not name.strip():
+        cause = f"{origin}: extends must be the name or path of one experiment"
+        raise Refused(what, cause, "write it as extends: cascade")
 
     try:
-        experiment = Experiment.model_validate(fields, context={"links": LINK_MODULES})
+        if is_builtin(name):
+            parent = read_source(name)
+        else:
+            parent = _read_file(str(expand_user(chain[-1]).parent / expand_user(name)))
+    except Refused as error:
+        raise Refused(what, f"{origin}: extends {name}: {error.cause}", error.next_step) from error
+
+    if _file_of(parent.name) in map(_file_of, chain):
+        cause = f"{origin}: the files form a circle: {' extends '.join([*chain, parent.name])}"
+        raise Refused(what, cause, "let one of them extend cascade, or nothing")
+    if len(chain) > PARENTS_MAX:
+        raise Refused(what, f"it has more than {PARENTS_MAX} parents", "merge some of them")
+    return parent
+
+
+def _file_of(name: str) -> Path:
+    return EXPERIMENTS.get(name) or expand_user(name).resolve()
+
+
+def name_from_path(path: Path) -> str:
+    """Return the name that a file gives its experiment, such as `my-test` for `My Test.yaml`."""
+    return re.sub(r"[^a-z0-9]+", "-", path.stem.casefold()).strip("-")
+
+
+def _validate(draft: Draft, name: str) -> Experiment:
+    try:
+        experiment = Experiment.model_validate(draft.typed_fields, context={"links": LINK_MODULES})
         _refuse_passwords(experiment.workload.deployment)
         return with_default_hypothesis(experiment)
     except ValidationError as error:
-        problems = explain_errors(error, written, tree, changed)
         raise Refused(
             f"use the experiment {name}",
-            PROBLEM_SEPARATOR.join(problems),
+            PROBLEM_SEPARATOR.join(explain_errors(error, draft.fields, draft.origins)),
             "correct the fields; for an example: " + Command("lab experiments show cascade"),
         ) from error
 
@@ -142,36 +193,20 @@ def _refuse_passwords(deployment: ShipperInput) -> None:
         raise Refused("use a URL in workload.deployment", cause, advice)
 
 
-def _notices(experiment: Experiment, dropped_backlog_s: float) -> Iterator[str]:
+def _notices(experiment: Experiment, draft: Draft) -> Iterator[str]:
     """Yield a sentence for each consequence of the settings that the user may not expect."""
-    if dropped_backlog_s:
-        yield real_time_notice(dropped_backlog_s, experiment.faults)
+    if draft.dropped_backlog_s:
+        yield real_time_notice(draft.dropped_backlog_s, experiment.faults)
+    if draft.time_at_phase_end and "workload.backlog_s" in experiment.adaptable:
+        yield (
+            "note: the backlog does not adapt to this machine, because a longer pause of Kafka "
+            f"would move your {format_location(draft.time_at_phase_end)}; "
+            f"to allow that, set adaptable to [{', '.join(['outage_s', *experiment.adaptable])}]"
+        )
 
     grace_period_s = experiment.shape.node_grace_period_s
     yield from short_fault_warnings(experiment.faults, experiment.outage_s, grace_period_s)
     yield from bypassed_fault_warnings(experiment)
-
-
-def _overridden_fields(experiment: Experiment, changed: Collection[Location]) -> set[str]:
-    """Return the dotted names of the fields that the overrides have set."""
-    fields = set()
-    for leaf in _leaf_locations(experiment.model_dump()):
-        # An override can set a whole group above the field, or one item of a list below it.
-        if any(is_within(leaf, location) or is_within(location, leaf) for location in changed):
-            fields.add(format_location(leaf))
-    return fields
-
-
-def _leaf_locations(value: object, location: Location = ()) -> Iterator[Location]:
-    """Yield the location of each value of a dumped experiment. A list of plain values is a leaf."""
-    if isinstance(value, list) and value and isinstance(value[0], dict):
-        value = dict(enumerate(value))
-
-    if isinstance(value, dict):
-        for key, child in value.items():
-            yield from _leaf_locations(child, (*location, key))
-    else:
-        yield location
 
 
 def is_builtin(name: str) -> bool:
@@ -191,7 +226,7 @@ def read_source(name_or_path: str) -> ExperimentSource:
     if name_or_path == "-":
         content = sys.stdin.buffer.read(FILE_BYTES_MAX + 1)
         text = decode_text(content, "read the experiment from standard input")
-        return ExperimentSource("from standard input", text)
+        return ExperimentSource(STANDARD_INPUT, text)
 
     if not name_or_path.strip():
         raise Refused("find the experiment", "its name is empty", Command("lab experiments list"))

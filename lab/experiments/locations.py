@@ -5,6 +5,7 @@ which text names a field and a number selects an item of a list.
 """
 
 import re
+from collections.abc import Iterable, Mapping
 
 Location = tuple[int | str, ...]
 """The keys that lead from the top of the file to a value, such as `("faults", 0, "heal_at_s")`."""
@@ -27,3 +28,15 @@ def format_location(location: Location) -> str:
 def is_within(location: Location, parent: Location) -> bool:
     """Return whether `location` is `parent` itself, or any field or item below `parent`."""
     return location[: len(parent)] == parent
+
+
+def overlaps(location: Location, others: Iterable[Location]) -> bool:
+    """Return whether one of `others` is `location`, a group above it, or a value below it."""
+    return any(is_within(location, other) or is_within(other, location) for other in others)
+
+
+def find_origin(location: Location, origins: Mapping[Location, str]) -> str:
+    """Return where a value was written, or else the nearest group above it, such as `line 12`."""
+    while location and location not in origins:
+        location = location[:-1]
+    return origins.get(location, "line 1")

@@ -78,6 +78,22 @@ Link = Annotated[int, AfterValidator(_require_existing_link)]
 without a context, so its numbers are not checked.
 """
 
+AdaptablePath = Literal[
+    # The lab adapts these to the machine (`lab.sizing.corrections`).
+    "outage_s",
+    "workload.backlog_s",
+    "shape.cap_multiple",
+    "shape.consul_cap_multiple",
+    "workload.pods",
+    "workload.requests_per_s",
+    "workload.watches",
+    # It adapts these, and the watches, to an existing cluster (`lab.backends.existing.adaptation`).
+    "rest_of_pool",
+    "kubernetes.max_skew",
+    "expected.verdict",
+    "expected.links",
+]
+
 
 class Workload(Strict):
     """Configures the pods and the user traffic.
@@ -189,7 +205,7 @@ class Workload(Strict):
         le=BACKLOG_S_MAX,
         exclude_if=lambda seconds: not seconds,
         description="the outage leaves the logs of this many seconds, which the pods write while "
-        "Kafka is paused; 0 for real time, which --set outage_s also selects",
+        "Kafka is paused; 0 for real time; setting outage_s turns an adaptable backlog off",
     )
     backlog_nodes_share: Annotated[float, SIMULATED] = Field(
         1,
@@ -244,9 +260,8 @@ class Shape(Strict):
     )
     adapt: Annotated[bool, SIMULATED] = Field(
         default=True,
-        description="with pinned nodes, let the lab use fewer pods (at least 10) and a lower "
-        "cap_multiple (at least 2) if they do not fit, and adapt the time-lapse and Consul's cap "
-        "to the cost of a line if they equal cascade's; values from --set always stay",
+        description="with pinned nodes, let the lab adapt the values in adaptable to this machine; "
+        "false keeps them all",
     )
     cap_multiple: Annotated[float, SIMULATED] = Field(
         2.5,
@@ -359,6 +374,12 @@ class ExperimentFields(Strict):
         ge=0,
         description="seed of every random choice; the same seed makes the same choices",
     )
+    adaptable: Annotated[list[AdaptablePath], SIMULATED] = Field(
+        default_factory=list,
+        exclude_if=lambda paths: not paths,
+        description="values that the lab may adapt to this machine or to --context; "
+        "setting an inherited value takes it off the list",
+    )
 
     # The phases, and the end of the run
     steady_s: Annotated[float, SIMULATED] = Field(
@@ -371,7 +392,7 @@ class ExperimentFields(Strict):
     outage_s: Annotated[Seconds, SIMULATED] = Field(
         0,
         description="length of the outage phase; "
-        "a fault that ends with the phase follows when --set changes this",
+        "a fault that ends with the phase follows when --set or an extending file changes this",
     )
     flood_s: Annotated[Seconds, SIMULATED] = Field(
         0, description="length of the flood phase, which starts when the outage ends"

@@ -1,28 +1,17 @@
-"""Applies overrides, the `a.b=value` of each `--set`, to the parsed tree of an experiment.
+"""Parses overrides, the `a.b=value` of each `--set`.
 
-The tree is not validated yet, and its scalars are still text. So this module refuses only an
-override that it cannot place or parse. A wrong value is reported later, by the validation.
+Their scalars stay text. So this module refuses only an override that it cannot parse, and a wrong
+value is reported later, by the validation.
 """
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from itertools import pairwise
 from typing import Any
-
-from ruamel.yaml.comments import CommentedMap, CommentedSeq
 
 from lab.core.errors import Refused
 from lab.core.redaction import redact_argument
-from lab.experiments.coerce import coerce_to_field_types
-from lab.experiments.dependents import (
-    BACKLOG,
-    OUTAGE,
-    dependent_changes,
-    ends_time_lapse,
-    outage_needed_s,
-)
+from lab.experiments.draft import Assignment
 from lab.experiments.fields import allowed_values_at, is_text_field
-from lab.experiments.locations import DEPLOYMENT, Location, parse_location
+from lab.experiments.locations import DEPLOYMENT, Location, is_within, parse_location
 from lab.experiments.yaml_source import (
     PARSER_ERRORS,
     refuse_excessive_aliases,
@@ -33,106 +22,44 @@ from lab.experiments.yaml_source import (
 _SET_ADVICE = "write it as --set workload.pods=40"
 
 
-@dataclass(frozen=True, slots=True)
-class AppliedOverrides:
-    """Describes what the overrides did to a tree.
-
-    Args:
-        changed: the override that changed each location, directly or as a dependent field.
-        dropped_backlog_s: the backlog of a time-lapse that was turned off as a side effect, or 0.
-    """
-
-    changed: dict[Location, str]
-    dropped_backlog_s: float = 0
-
-
-def apply_overrides(tree: CommentedMap, overrides: Sequence[str]) -> AppliedOverrides:
-    """Apply each `a.b=value` to `tree`, in place and in order.
-
-    Some fields depend on others (`lab.experiments.dependents`). For example, `outage_s=90` also
-    moves the heal of a fault that ended with the outage. An override that changes Kafka's outage
-    also turns the time-lapse off, unless `workload.backlog_s` is set too.
+def parse_override(override: str) -> Assignment:
+    """Return the location and the value of one `a.b=value`.
 
     Raises:
-        Refused: an override is not FIELD=VALUE, or there is no such field.
+        Refused: the override is not FIELD=VALUE.
     """
-    changed: dict[Location, str] = {}
-    set_by_user: set[Location] = set()
-    original = _typed_fields(tree)
-    current = original
-
-    for override in overrides:
-        location = _apply_override(tree, override)
-
-        # A dependent field keeps a value that the user gave it. But if the same field is set a
-        # second time, as when `--vary` comes after `--set`, its dependents follow again.
-        is_set_again = location in set_by_user
-        for dependent, value in dependent_changes(current, _typed_fields(tree)).items():
-            if is_set_again or dependent not in set_by_user:
-                list_name, index, field = dependent
-                tree[list_name][index][field] = f"{value:.12g}"
-                changed[dependent] = override
-
-        set_by_user.add(location)
-        changed[location] = override
-        current = _typed_fields(tree)
-
-    if not ends_time_lapse(original, current, set_by_user):
-        return AppliedOverrides(changed)
-
-    tree["workload"]["backlog_s"] = "0"
-    changed[BACKLOG] = overrides[-1]
-
-    # In real time, the outage phase must last until the last fault is healed.
-    outage_s = outage_needed_s(current)
-    if outage_s and OUTAGE not in set_by_user:
-        tree["outage_s"] = f"{outage_s:.12g}"
-        changed[OUTAGE] = overrides[-1]
-
-    backlog_s = current["workload"]["backlog_s"]
-    if not isinstance(backlog_s, int | float):  # The values are not validated yet.
-        return AppliedOverrides(changed)
-    return AppliedOverrides(changed, dropped_backlog_s=backlog_s)
-
-
-def _typed_fields(tree: CommentedMap) -> dict[str, Any]:
-    return coerce_to_field_types(to_plain_data(tree))
-
-
-def _apply_override(tree: CommentedMap, override: str) -> Location:
-    """Set one `a.b=value` in the tree, and return its location."""
     field, equals, text = override.partition("=")
-    location = parse_location(field)
+    location = _location_of(override)
     if not equals or not field.strip():
         cause = f"it is not FIELD=VALUE{_allowed_values_hint(location)}"
         raise Refused(_use(override), cause, _SET_ADVICE)
 
-    # Both the override and the file may use the short form of a deployment.
-    if location == DEPLOYMENT and not text.lstrip().startswith("{"):
-        location = (*location, "path")
-    if location[:-1] == DEPLOYMENT:
-        _expand_short_deployment(tree)
+    if location[0] == "extends":
+        raise Refused(_use(override), "only a file can extend another", "write it in the file")
 
-    value = _parse_value(text, location, override)
-
-    # Walk down to the field, and create the groups that the file has left out.
-    branch: Any = tree
-    for key, next_key in pairwise(location):
-        if isinstance(branch, CommentedMap) and branch.get(key) is None:
-            branch[key] = CommentedSeq() if isinstance(next_key, int) else CommentedMap()
-        branch = _require_child(branch, key, override)
-
-    # A group can get a new field, but a list cannot get a new item.
-    if not isinstance(branch, CommentedMap):
-        _require_child(branch, location[-1], override)
-    branch[location[-1]] = value
-    return location
+    value = to_plain_data(_parse_value(text, location, override))
+    return Assignment(location, value, f"--set {redact_argument(override)}")
 
 
-def _expand_short_deployment(tree: CommentedMap) -> None:
-    workload = tree.get("workload")
-    if isinstance(workload, dict) and isinstance(workload.get("deployment"), str):
-        workload["deployment"] = CommentedMap(path=workload["deployment"])
+def overridden_by(overrides: Sequence[str], stronger: Sequence[str]) -> list[str]:
+    """Return both lists as one, in which `stronger` wins, as an arm does over a sweep's `--set`.
+
+    For example, `faults=[]` in `stronger` removes `faults.0.heal_at_s=30` from `overrides`.
+    """
+    groups = [_location_of(override) for override in stronger]
+    kept = [
+        override
+        for override in overrides
+        if not any(is_within(_location_of(override)[:-1], group) for group in groups)
+    ]
+    return [*kept, *stronger]
+
+
+def _location_of(override: str) -> Location:
+    field, _, text = override.partition("=")
+    location = parse_location(field)
+    is_short_deployment = location == DEPLOYMENT and not text.lstrip().startswith("{")
+    return (*location, "path") if is_short_deployment else location
 
 
 def _parse_value(text: str, location: Location, override: str) -> Any:
@@ -157,20 +84,6 @@ def _parse_value(text: str, location: Location, override: str) -> Any:
     field, _, _ = override.partition("=")
     cause = f"{field}: {problem}{_allowed_values_hint(location)}"
     raise Refused(_use(override), cause, _SET_ADVICE)
-
-
-def _require_child(branch: Any, key: int | str, override: str) -> Any:
-    """Return `branch[key]`, or refuse the override if the branch has no such field or item."""
-    if isinstance(branch, CommentedMap) and key in branch:
-        return branch[key]
-
-    if isinstance(branch, CommentedSeq):
-        if isinstance(key, int) and key < len(branch):
-            return branch[key]
-        cause = f"there is no {key}: the list has length {len(branch)}, counted from 0"
-    else:
-        cause = f"there is no {key}: {redact_argument(repr(branch)):.60} has no fields"
-    raise Refused(_use(override), cause, "lab experiments fields lists every field")
 
 
 def _use(override: str) -> str:

@@ -6,34 +6,16 @@ folder.
 """
 
 import os
-from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
 from lab.core import paths
-from lab.experiments.locations import DEPLOYMENT, Location, is_within
 
 
-def resolve_relative_paths(
-    fields: dict[str, Any], folder: Path, overridden: Collection[Location]
-) -> None:
-    """Replace each path in `fields` by that of the file in `folder`, if that file exists.
-
-    Args:
-        fields: the fields of the experiment. They are not validated yet, so may have any type.
-        folder: the folder of the experiment's file.
-        overridden: the locations whose values come from `--set`.
-    """
-
-    def resolve(path: object, location: Location) -> object:
-        is_overridden = any(is_within(location, parent) for parent in overridden)
-        return path if is_overridden else _path_in_folder(path, folder)
-
-    def resolve_each(items: list[object], location: Location) -> list[object]:
-        return [resolve(item, (*location, index)) for index, item in enumerate(items)]
-
+def resolve_relative_paths(fields: dict[str, Any], folder: Path) -> None:
+    """Replace each path in a file's unvalidated `fields` by that in `folder`, if that exists."""
     if isinstance(fields.get("components"), list):
-        fields["components"] = resolve_each(fields["components"], ("components",))
+        fields["components"] = [_path_in_folder(path, folder) for path in fields["components"]]
 
     workload = fields.get("workload")
     if not isinstance(workload, dict):
@@ -41,16 +23,16 @@ def resolve_relative_paths(
 
     config = workload.get("shipper_config")
     if isinstance(config, str) and not _exists(paths.resolve_in_project(config)):
-        workload["shipper_config"] = resolve(config, ("workload", "shipper_config"))
+        workload["shipper_config"] = _path_in_folder(config, folder)
 
     deployment = workload.get("deployment")
     if isinstance(deployment, str):
-        workload["deployment"] = resolve(deployment, DEPLOYMENT)
+        workload["deployment"] = _path_in_folder(deployment, folder)
     elif isinstance(deployment, dict):
         if "path" in deployment:
-            deployment["path"] = resolve(deployment["path"], (*DEPLOYMENT, "path"))
+            deployment["path"] = _path_in_folder(deployment["path"], folder)
         if isinstance(deployment.get("values"), list):
-            deployment["values"] = resolve_each(deployment["values"], (*DEPLOYMENT, "values"))
+            deployment["values"] = [_path_in_folder(path, folder) for path in deployment["values"]]
 
 
 def _path_in_folder(path: object, folder: Path) -> object:

@@ -23,7 +23,7 @@ from lab.experiments.explain import PROBLEM_SEPARATOR, explain_errors
 from lab.experiments.links import LINK_MODULES
 from lab.experiments.load import PACKAGE_FOLDER
 from lab.experiments.runbook import RunbookStep, check_steps
-from lab.experiments.yaml_source import decode_text, parse_fields, to_plain_data
+from lab.experiments.yaml_source import decode_text, line_origins, parse_fields, to_plain_data
 from lab.faults.operator_action import TIMING_FIELDS, OperatorAction
 from lab.faults.table import OPERATOR_ACTIONS
 
@@ -79,7 +79,7 @@ def load_runbook(name_or_path: str) -> Sequence[OperatorAction]:
     try:
         return _validate_steps(written)
     except ValidationError as error:
-        problems = explain_errors(error, written, tree, changed={})
+        problems = explain_errors(error, written, dict(line_origins(tree)))
         raise Refused(what, PROBLEM_SEPARATOR.join(problems), _EXAMPLE_ADVICE) from error
 
 
@@ -137,6 +137,6 @@ def parse_manual_action(name: str, settings: Mapping[str, str]) -> OperatorActio
         return _validate_steps(written)[0]
     except ValidationError as error:
         # The user wrote no file, so each sentence loses its start, "line 1: runbook.0.".
-        sentences = explain_errors(error, written, CommentedMap(), changed={})
+        sentences = explain_errors(error, written, origins={})
         cause = "; ".join(sentence.partition("runbook.0.")[2] for sentence in sentences)
         raise Refused(what, cause, "lab experiments fields lists the settings") from error

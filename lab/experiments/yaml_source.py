@@ -1,4 +1,4 @@
-"""Parses the text of an experiment into a tree of fields that keeps comments and line numbers.
+"""Parses the text of an experiment into a tree of fields that keeps its line numbers.
 
 Every scalar stays text until `lab.experiments.coerce` converts it by the type of its field. So a
 title never becomes a date, and a version never becomes a number. The files are written by hand, so
@@ -10,18 +10,19 @@ In each function, `what` is the action that an error names, such as `read the ex
 import json
 import math
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from ruamel.yaml import YAML
-from ruamel.yaml.comments import CommentedMap, TaggedScalar
+from ruamel.yaml.comments import CommentedMap, CommentedSeq, TaggedScalar
 from ruamel.yaml.error import MarkedYAMLError, YAMLError
 from ruamel.yaml.events import AliasEvent, CollectionEndEvent, CollectionStartEvent, ScalarEvent
 from ruamel.yaml.resolver import VersionedResolver
 
 from lab.core.errors import Command, Refused
 from lab.core.text import decode_unicode
+from lab.experiments.locations import Location
 
 EXAMPLE_HINT = "for an example: " + Command("lab experiments show cascade")
 
@@ -186,6 +187,18 @@ def to_plain_data(node: Any) -> Any:
 
     # JSON writes an emoji as a surrogate pair. The round trip joins the pair into one character.
     return str(node).encode("utf-16", "surrogatepass").decode("utf-16", "replace")
+
+
+def line_origins(node: Any, location: Location = ()) -> Iterator[tuple[Location, str]]:
+    """Yield the location of each group, list and value of a tree, with a text such as `line 12`."""
+    if not isinstance(node, CommentedMap | CommentedSeq):
+        return
+
+    # A value that a YAML merge key (`<<`) has added has no line of its own.
+    for key, (line, *_) in (node.lc.data or {}).items():
+        child = (*location, key if isinstance(node, CommentedSeq) else str(key))
+        yield child, f"line {line + 1}"
+        yield from line_origins(node[key], child)
 
 
 def _syntax_error(error: MarkedYAMLError, text: str, what: str) -> Refused:

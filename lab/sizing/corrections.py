@@ -2,8 +2,7 @@
 
 A *correction* is a new value for one field. For example, a machine that ships log lines faster gets
 a larger `workload.backlog_s`. Corrections are computed for the *reference* experiment, `cascade`.
-An experiment that sets `shape.cap_multiple: 4` to test larger nodes gets no correction of that
-field, because the correction would undo the test.
+An experiment gets only those that its list `adaptable` names.
 
 A *time-lapse* is a short outage (`outage_s`) in which the pods write the logs of a long one
 (`workload.backlog_s`).
@@ -53,7 +52,7 @@ class Corrections:
 
         The user is warned of these. The time-lapse is left out, so any outage can be chosen freely.
         """
-        paths = experiment.user_set.intersection(self.values) - _TIME_LAPSE_FIELDS
+        paths = filter(experiment.is_set_by_option, self.values.keys() - _TIME_LAPSE_FIELDS)
         return sorted(path for path in paths if self.values[path] != read_field(experiment, path))
 
     def apply(self, experiment: Experiment) -> Experiment:
@@ -70,7 +69,7 @@ class Corrections:
         for location, value in dependent_changes(experiment.model_dump(), fields).items():
             _write_field(fields, location, value)
 
-        return Experiment.model_validate(fields).with_user_set(experiment.user_set)
+        return Experiment.model_validate(fields).with_load_record(experiment.load_record)
 
     def describe(self, experiment: Experiment) -> Iterator[str]:
         """Yield a clause for each change that `apply` makes to the experiment, with its reason."""
@@ -133,47 +132,24 @@ def may_correct(experiment: Experiment, path: str) -> bool:
     if not (shape.capped and shape.pinned and shape.adapt):
         return False
 
-    if path in experiment.user_set:  # The value comes from `--set`.
-        return False
-
+    # The backlog needs a pause that fits it, and the load per pod follows the number of pods.
     if path in _TIME_LAPSE_FIELDS:
-        return _may_correct_time_lapse(experiment)
-    if path.startswith("shape."):
-        return read_field(experiment, path) == read_field(reference_experiment(), path)
-    return _may_correct_load(experiment)
+        return _TIME_LAPSE_FIELDS.issubset(experiment.adaptable) and _pause_fills_outage(experiment)
+    if path in (PODS_FIELD, REQUESTS_FIELD, WATCHES_FIELD):
+        churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)
+        return {PODS_FIELD, path}.issubset(experiment.adaptable) and not churns_pods
+    return path in experiment.adaptable
 
 
-def _may_correct_time_lapse(experiment: Experiment) -> bool:
-    """Return whether neither the user nor the experiment has chosen a time-lapse of its own."""
-    if not _TIME_LAPSE_FIELDS.isdisjoint(experiment.user_set):
-        return False
-    return _has_same_time_lapse(experiment, reference_experiment())
-
-
-def _may_correct_load(experiment: Experiment) -> bool:
-    """Return whether the pods may change, and with them their requests and watches."""
-    churns_pods = any(fault.name == "churn-pods" for fault in experiment.faults)
-    return PODS_FIELD not in experiment.user_set and not churns_pods
+def _pause_fills_outage(experiment: Experiment) -> bool:
+    """Return whether there is a time-lapse in which `outage_s` is the length of Kafka's pause."""
+    lapse = experiment.time_lapse
+    return lapse is not None and (lapse.begin_s, lapse.return_s) == (0, experiment.outage_s)
 
 
 def read_field(experiment: Experiment, path: str) -> float:
     """Return the value of a numeric field, such as `workload.pods`."""
     return float(attrgetter(path)(experiment))
-
-
-def _has_same_time_lapse(experiment: Experiment, other: Experiment) -> bool:
-    """Return whether two time-lapses have the same times. Their load may differ."""
-    lapse = experiment.time_lapse
-    other_lapse = other.time_lapse
-    if lapse is None or other_lapse is None:
-        return lapse is None and other_lapse is None
-
-    return (
-        lapse.begin_s == other_lapse.begin_s
-        and lapse.return_s == other_lapse.return_s
-        and lapse.backlog_s == other_lapse.backlog_s
-        and experiment.outage_s == other.outage_s
-    )
 
 
 def _write_field(fields: dict[str, Any], location: Location, value: float) -> None:

@@ -17,6 +17,7 @@ from lab.backends.kind.calibration import STEADY_PHASE_ONLY
 from lab.checkers.verdict import Verdict
 from lab.core.errors import Aborted, Refused
 from lab.experiments.experiment import Experiment
+from lab.experiments.overrides import overridden_by
 from lab.history.sizing import SizingRecord
 from lab.live.console import LabConsole
 from lab.sizing.caps import SizingMissed
@@ -134,7 +135,7 @@ class ContainerRunner:
     ) -> Verdict:
         """Execute a run, with up to `RUN_ATTEMPTS_MAX` attempts while its nodes cannot be sized."""
         plan = self._study.plan
-        command = format_run_command(plan.experiment, [*plan.changes, *settings])
+        command = format_run_command(plan.experiment, overridden_by(plan.changes, settings))
 
         for attempt in range(1, RUN_ATTEMPTS_MAX + 1):
             self._verify_inputs()  # Each run reads the components and the images again.

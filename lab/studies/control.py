@@ -111,7 +111,8 @@ def _had_same_inputs(folder: Path, experiment: Experiment) -> bool:
     sizing, _ = read_sizing(folder / HISTORY_FILE)
     wanted = Corrections(sizing.calibrated_values).apply(experiment).model_dump(mode="json")
     stored = json.loads((folder / EXPERIMENT_FILE).read_bytes())
-    if {**stored, "stop_early": False} != {**wanted, "stop_early": False}:
+    ignored = {"stop_early": None, "adaptable": None}
+    if stored | ignored != wanted | ignored:
         return False
 
     inputs_file = folder / INPUTS_FILE

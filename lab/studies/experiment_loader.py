@@ -14,10 +14,10 @@ from typing import Any, Self
 from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, is_builtin, load_experiment
-from lab.experiments.traits import iter_settings
+from lab.experiments.overrides import overridden_by, parse_override
 from lab.history.older import RENAMED_EXPERIMENTS
 from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, has_finished_run
-from lab.studies.sweep.plan import StudyPlan, Variant, field_of
+from lab.studies.sweep.plan import StudyPlan, Variant
 
 Settings = tuple[str, ...]
 """The `FIELD=VALUE` settings of a *variant*, one of the configurations that a study compares."""
@@ -54,7 +54,7 @@ class ExperimentLoader:
         Raises:
             Refused: the result is not a valid experiment.
         """
-        all_settings = [*self.changes, *settings]
+        all_settings = overridden_by(self.changes, settings)
         variant_settings = self._find_stored_variant(settings)
         if variant_settings is None:
             return load_experiment(self.source, all_settings)
@@ -62,7 +62,8 @@ class ExperimentLoader:
         # A stored experiment already contains the changes and the settings of its variant.
         extra_settings = settings[len(variant_settings) :]
         experiment = load_experiment(self.stored[variant_settings], extra_settings)
-        return _mark_as_set_by_user(experiment, all_settings)
+        overridden = tuple(parse_override(setting).location for setting in all_settings)
+        return experiment.with_load_record(replace(experiment.load_record, overridden=overridden))
 
     def _find_stored_variant(self, settings: Sequence[str]) -> Settings | None:
         """Return the stored variant that has the most of these settings, from their start.
@@ -80,21 +81,6 @@ class ExperimentLoader:
             )
         except Refused:  # Settings that fitted the stored version may not fit today's.
             return False
-
-
-def _mark_as_set_by_user(experiment: Experiment, settings: Sequence[str]) -> Experiment:
-    """Mark the fields of these settings, and their subfields, as set by the user.
-
-    The lab never adapts such a field to the machine, and a stored experiment lacks the marks.
-    """
-    set_fields = [field_of(setting).strip() for setting in settings]
-    all_paths = [leaf.path for leaf in iter_settings(experiment)]
-    return experiment.with_user_set(path for path in all_paths if _is_within(path, set_fields))
-
-
-def _is_within(path: str, fields: Sequence[str]) -> bool:
-    """Return True for `workload.pods` in `["workload"]`, but not for `outage_s` in `["outage"]`."""
-    return any(path == name or path.startswith(f"{name}.") for name in fields)
 
 
 def _read_stored_experiments(

@@ -18,6 +18,7 @@ from lab.core.formatting import join_with_and
 from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings, refuse_without_effect
 from lab.experiments.load import ExperimentSource, load_experiment
+from lab.experiments.overrides import overridden_by
 from lab.history.history import History
 from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect
@@ -51,10 +52,11 @@ class FixTest:
 
         # The default expectations come first, so that the user's changes can override them.
         expectations = [*expect_to_hold(unfixed), "expected.backlog_may_grow=false"]
-        fixed = load_experiment(source, [*expectations, *changes, *fix_settings(unfixed, names)])
+        settings = overridden_by(overridden_by(expectations, changes), fix_settings(unfixed, names))
+        fixed = load_experiment(source, settings)
 
         # Every fix gets new expectations, so these do not count as a change.
-        expectation_fields = {"expected", "hypothesis_links", "recovery_s_min"}
+        expectation_fields = {"expected", "hypothesis_links", "recovery_s_min", "adaptable"}
         before = unfixed.model_dump(exclude=expectation_fields)
         after = fixed.model_dump(exclude=expectation_fields)
         if before == after:

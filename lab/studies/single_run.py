@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
 from lab.backends import dispatch
-from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends.existing.adaptation import changes_for_existing_cluster
 from lab.backends.judging import JudgedRun, print_summary
 from lab.checkers.verdict import Verdict
 from lab.experiments.experiment import Experiment
@@ -78,7 +78,6 @@ class RunRequest:
             Refused: an argument is wrong, or the world does not support the experiment.
         """
         source = read_source(name)
-        # An existing cluster gets no CPU limits, so a built-in collapse is not expected there.
         settings = changes_for_existing_cluster(source, changes) if target else changes
 
         if fixes:

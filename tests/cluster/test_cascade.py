@@ -174,8 +174,7 @@ def test_a_quota_on_kafka_prevents_the_collapse_at_the_same_multiple(workdir, ca
 
 
 def test_a_new_gossip_key_ends_the_incident(workdir):
-    settings = ["--set", "recovery_ends_early=true", "--set", "recovery_s=600"]
-    run = run_command(workdir, "incident", "run", "cascade", "--runbook=new-gossip-key", *settings)
+    run = run_command(workdir, "incident", "run", "incident")
     found = verdict(run.only_run())
     assert 5 in found["links"][10]["evidence"]["still_out"]
     assert found["recovery"]["status"] == "recovered", found["recovery"]["reason"]

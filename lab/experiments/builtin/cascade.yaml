@@ -6,6 +6,10 @@ hypothesis: >-
 hypothesis_links: [3, 4, 6]   # The outage is injected and the backlog follows from it, so their links do not count.
 seed: 20190115
 
+# The lab adapts the first line to the machine, and the second to --context. A value that you set stays.
+adaptable: [outage_s, workload.backlog_s, shape.cap_multiple, shape.consul_cap_multiple,
+            rest_of_pool, workload.watches, kubernetes.max_skew, expected.verdict, expected.links]
+
 # Its controls: lab run ordinary-day, and the same without any fault: lab run baseline
 steady_s: 30      # This gives 30 samples per series.
 outage_s: 60      # This is enough to write workload.backlog_s. Setting it gives an outage of that length in real time.

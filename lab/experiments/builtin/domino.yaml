@@ -5,6 +5,7 @@ hypothesis: >-
   When one node is lost and nothing else is broken, the other nodes stay Ready.
 hypothesis_links: [3]   # Link 3 does not count the node whose kubelet the fault freezes.
 seed: 20190115
+adaptable: [workload.pods, workload.requests_per_s, expected.verdict, expected.links]
 
 # Its control is the same run without evictions: --set kubernetes.evict_pods=false
 # With this little headroom, the control often loses nodes too. Compare the two with more: --set shape.cap_multiple=1.25

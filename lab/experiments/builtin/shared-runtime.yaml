@@ -5,6 +5,7 @@ hypothesis: >-
   While Kafka is away, nodes that have CPU to spare stop and start pods as before and stay Ready.
 hypothesis_links: [2, 3, 4]
 seed: 20190115
+adaptable: [expected.verdict, expected.links]
 
 # Control arm, with another way to ship the logs:
 # --set shape.runtime=containerd --set workload.shipper=rsyslog-daemonset --set expected.verdict=held --set expected.links=[0]

@@ -6,6 +6,7 @@ hypothesis: >-
   although a lost node raises the load of its neighbours more, and they do not help against a common cause.
 hypothesis_links: [3, 4]
 seed: 20190115
+adaptable: [workload.pods, workload.requests_per_s, expected.verdict, expected.links]
 
 # This file has the small clusters and the common cause. The local cause is the lost node of domino. All four combinations:
 #   lab sweep small-clusters --repeat 3 --out clusters --vary clusters.split=false,true \

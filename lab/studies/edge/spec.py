@@ -114,7 +114,9 @@ def _pause_settings(experiment: Experiment, backlog_s: float) -> list[str]:
     result is empty if the user has set `outage_s`, or if that field does not end the pause.
     """
     pause = find_kafka_outage(experiment.faults)
-    if pause is None or pause.heal_at_s != experiment.outage_s or "outage_s" in experiment.user_set:
+    if pause is None or pause.heal_at_s != experiment.outage_s:
+        return []
+    if experiment.is_set_by_option("outage_s"):
         return []
 
     usual_s = pause.heal_at_s - pause.inject_at_s

@@ -15,6 +15,7 @@ from lab.backends.simulator import SimulationJob, create_jobs, ensure_compiled, 
 from lab.core.errors import Aborted, LabError
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
+from lab.experiments.overrides import overridden_by
 from lab.live.console import LabConsole
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.conclusion import Conclusion
@@ -152,7 +153,9 @@ def create_study_jobs(
     """Return a job for each run, which records the `lab run` command that repeats it."""
 
     def command_of(run: PlannedRun) -> str:
-        return format_run_command(plan.experiment, [*plan.changes, *run.variant.settings])
+        return format_run_command(
+            plan.experiment, overridden_by(plan.changes, run.variant.settings)
+        )
 
     return create_jobs(experiments, command_of)
 

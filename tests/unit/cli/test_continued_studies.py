@@ -63,7 +63,7 @@ def test_each_arm_of_a_sweep_keeps_its_experiment(
         runs["01-control"],
         35,
     )
-    assert runs["02-few"].user_set == {"workload.pods"}
+    assert runs["02-few"].is_set_by_option("workload.pods")
     assert "the experiment has changed" in " ".join(
         lab(*command, "--set", "faults.0.heal_at_s=30").text.split()
     )

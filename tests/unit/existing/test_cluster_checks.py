@@ -7,7 +7,7 @@ import pytest
 
 from lab.adapters import kubeconfig
 from lab.backends.dispatch import refuse_unsupported
-from lab.backends.existing.expectation import changes_for_existing_cluster
+from lab.backends.existing.adaptation import changes_for_existing_cluster
 from lab.clusters.existing import checks
 from lab.clusters.existing.capacity import pod_requests
 from lab.core.errors import Refused
@@ -205,20 +205,15 @@ def test_the_labs_nodes_must_be_less_than_55_percent_of_their_zone(lab_nodes, to
     ("source", "changes", "expected"),
     [
         (read_source("cascade"), [], ("held", [])),
+        (ExperimentSource("mine.yaml", "extends: cascade"), [], ("held", [])),
         (
-            ExperimentSource(
-                "copy.yaml", read_source("cascade").text.replace("name: cascade", "name: mine")
-            ),
-            [],
-            ("held", []),
-        ),
-        (
-            ExperimentSource(
-                "own.yaml", read_source("cascade").text.replace("3, 4, 5, 6, 7, 8, 9]", "3]")
-            ),
+            ExperimentSource("own.yaml", "extends: cascade\nexpected: {links: [0, 1, 2, 3]}"),
             [],
             ("deviated", [0, 1, 2, 3]),
         ),
+        (read_source("cascade"), ["expected.links=[0]"], ("held", [0])),
+        (read_source("cascade"), ["expected.verdict=held"], ("held", [])),
+        (read_source("domino"), [], ("held", [])),
         (
             read_source("cascade"),
             ["expected.verdict=deviated", "expected.links=[3]"],
@@ -242,12 +237,6 @@ def test_an_existing_cluster_gets_queries_in_place_of_a_built_in_stand_in(name, 
     experiment = load_experiment(source, changes_for_existing_cluster(source, changes))
     assert (experiment.rest_of_pool.members, experiment.kubernetes.max_skew) == (0, 0)
     assert experiment.workload.watches == queries
-
-
-def test_a_stand_in_that_the_user_chose_is_not_replaced():
-    source = ExperimentSource("own.yaml", read_source("cascade").text.replace("41000", "500"))
-    experiment = load_experiment(source, changes_for_existing_cluster(source, []))
-    assert experiment.rest_of_pool.members == 500
 
 
 @pytest.mark.parametrize(

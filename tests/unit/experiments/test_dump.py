@@ -1,7 +1,6 @@
-"""A new experiment file is a copy of an existing one, with a schema that editors find."""
+"""A new experiment file extends an existing one, with a schema that editors find."""
 
 import json
-import re
 from pathlib import Path
 
 import jsonschema
@@ -11,34 +10,33 @@ from ruamel.yaml import YAML
 from lab.core.paths import project
 from lab.experiments.dump import (
     SCHEMA_COMMENT,
-    copy_with_overrides,
+    extending_file,
     schema_path_for,
     write_new_file,
 )
-from lab.experiments.load import EXPERIMENTS, SCHEMA_PATH, load_experiment
+from lab.experiments.load import (
+    EXPERIMENTS,
+    SCHEMA_PATH,
+    STANDARD_INPUT,
+    ExperimentSource,
+    load_experiment,
+    read_source,
+)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("base", sorted(EXPERIMENTS))
-def test_a_draft_copies_its_base_with_comments_and_matches_the_schema(
-    tmp_path: Path, base: str
-) -> None:
+def test_a_new_file_equals_its_base_and_both_match_the_schema(tmp_path: Path, base: str) -> None:
     mine = tmp_path / "mine.yaml"
-    write_new_file(mine, copy_with_overrides(mine, base, []))
+    write_new_file(mine, extending_file(mine, read_source(base), []))
     found, known = load_experiment(str(mine)), load_experiment(base)
     assert (found.name, known.name) == ("mine", base)
     assert mine.read_text().startswith(f"{SCHEMA_COMMENT}{SCHEMA_PATH}\n")
     assert EXPERIMENTS[base].read_text().startswith(f"{SCHEMA_COMMENT}../{SCHEMA_PATH.name}\n")
-    jsonschema.Draft202012Validator(json.loads(SCHEMA_PATH.read_text())).validate(
-        YAML(typ="safe").load(mine)
-    )
+    validator = jsonschema.Draft202012Validator(json.loads(SCHEMA_PATH.read_text()))
+    for file in (mine, EXPERIMENTS[base]):
+        validator.validate(YAML(typ="safe").load(file))
     assert found.model_dump(exclude={"name"}) == known.model_dump(exclude={"name"})
-    comments = [
-        line.split("# ", 1)[1]
-        for line in EXPERIMENTS[base].read_text().splitlines()[1:]
-        if "# " in line
-    ]
-    assert [comment for comment in comments if comment not in mine.read_text()] == []
 
 
 def test_the_schema_path_is_relative_within_the_checkout() -> None:
@@ -46,25 +44,22 @@ def test_the_schema_path_is_relative_within_the_checkout() -> None:
     assert schema_path_for(project() / "lab" / "experiments" / "x.yaml") == "experiment.schema.json"
 
 
-def test_a_changed_line_loses_the_comment_that_explains_its_old_value(tmp_path: Path) -> None:
-    lines = copy_with_overrides(
-        tmp_path / "mine.yaml", "cascade", ["workload.backlog_s=0", "seed=3", "faults=[]"]
-    ).splitlines()
-    assert "  backlog_s: 0" in lines
-    assert not re.search(
-        "#.*7,000",
-        copy_with_overrides(
-            tmp_path / "mine.yaml", "log-burst", ["workload.flood_lines_per_s=14000"]
-        ),
-    )
-    assert lines[lines.index("seed: 3") + 2].endswith(
-        "lab run baseline"
-    )  # the comment on the next line stays
-    assert any(line.startswith("  drain_s: 90  ") and "# This still" in line for line in lines)
+def test_a_new_file_has_only_what_differs(tmp_path: Path) -> None:
+    text = extending_file(tmp_path / "calm.yaml", read_source("cascade"), ["shape.cap_multiple=4"])
+    assert YAML().load(text) == {"extends": "cascade", "name": "calm", "shape": {"cap_multiple": 4}}
 
 
-def test_a_later_override_may_remove_a_changed_field(tmp_path: Path) -> None:
-    # The first override also moves faults.0.heal_at_s.
-    text = copy_with_overrides(tmp_path / "mine.yaml", "cascade", ["outage_s=90", "faults=[]"])
-    assert "outage_s: 90" in text.splitlines()
-    assert "pause-broker" not in text
+@pytest.mark.parametrize(
+    ("parent", "name"), [("team.yaml", "../team.yaml"), ("me/domino", "./domino")]
+)
+def test_a_new_file_names_its_parent_from_its_own_folder(tmp_path: Path, parent, name) -> None:
+    (tmp_path / "me").mkdir()
+    (tmp_path / parent).write_text("extends: baseline")
+    text = extending_file(tmp_path / "me/mine.yaml", read_source(str(tmp_path / parent)), [])
+    assert YAML().load(text)["extends"] == name
+
+
+def test_a_new_file_from_a_pipe_is_complete(tmp_path: Path) -> None:
+    piped = ExperimentSource(STANDARD_INPUT, "extends: cascade\nseed: 3")
+    fields = YAML().load(extending_file(tmp_path / "mine.yaml", piped, []))
+    assert ("extends" in fields, fields["seed"], fields["workload"]["pods"]) == (False, 3, 10)

@@ -7,11 +7,13 @@ from pathlib import Path
 import pytest
 
 from lab.core.errors import Refused
+from lab.core.paths import project
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import EXPERIMENTS, ExperimentSource, load_experiment
 from tests.support.lessons import QUERIES_CASCADE
 
-CASCADE = EXPERIMENTS["log-burst"].read_text()
+CASCADE = (project() / "tests/data/golden/log-burst.yaml").read_text()
+"""A complete file, as users copied it from an earlier release."""
 
 
 def refusal(text: str, *changes: str) -> str:
@@ -44,7 +46,7 @@ def test_the_lessons_cascade_differs_only_in_its_load_on_consul() -> None:
     changes = ["workload.watches=2000", "workload.drain_s=110", "kubernetes.max_skew=0"]
     changes += ["workload.backlog_nodes_share=1", "rest_of_pool.members=0"]
     cascade = load_experiment("cascade", changes)
-    own = {"name", "title"}
+    own = {"name", "title", "adaptable"}
     assert load_experiment(QUERIES_CASCADE).model_dump(exclude=own) == cascade.model_dump(
         exclude=own
     )
@@ -58,6 +60,7 @@ def test_ordinary_day_has_the_platform_and_load_of_cascade() -> None:
         "hypothesis_links",
         "faults",
         "expected",
+        "adaptable",
     }
     fields -= {"outage_s", "flood_s", "recovery_s", "metastable_after_s"}
     assert load_experiment("ordinary-day").model_dump(include=fields) == load_experiment(

@@ -282,13 +282,11 @@ def test_the_use_under_a_load_that_does_not_fit_can_be_measured(use_machine):
 def test_a_file_with_more_pods_than_fit_runs_with_fewer_and_the_same_load_on_each(
     start, tmp_path, settings, cores, load
 ):
-    text = (
-        EXPERIMENTS["log-burst"]
-        .read_text()
-        .replace("pods: 10", "pods: 30")
-        .replace("requests_per_s: 4", "requests_per_s: 12")
+    (tmp_path / "large.yaml").write_text(
+        "extends: log-burst\n"
+        "workload: {pods: 30, requests_per_s: 12, watches: 6000}\n"
+        "adaptable: [workload.pods, workload.requests_per_s, workload.watches]\n"
     )
-    (tmp_path / "large.yaml").write_text(text.replace("watches: 2000", "watches: 6000"))
     world = start(
         machine := Machine(speed=1.5, cores=cores), *settings, name=str(tmp_path / "large.yaml")
     )
@@ -357,23 +355,8 @@ def test_a_time_lapse_of_the_user_stays(start, settings, backlog_s, outage_s):
 
 
 def test_a_backlog_in_the_users_file_stays(start, tmp_path):
-    (mine := tmp_path / "mine.yaml").write_text(
-        EXPERIMENTS["cascade"].read_text().replace("backlog_s: 600", "backlog_s: 300")
-    )
-    assert start(Machine(work_speed=3), name=str(mine)).experiment.workload.backlog_s == 300
-
-
-def test_a_limit_at_kafkas_return_moves_with_a_longer_pause():
-    experiment = load_experiment(
-        "cascade", ["limits=[{name: ready, series: nodes_not_ready, max: 0, from_s: 60}]"]
-    )
-    assert (
-        Corrections({corrections.BACKLOG_FIELD: 1800, corrections.OUTAGE_FIELD: 103})
-        .apply(experiment)
-        .limits[0]
-        .from_s
-        == 103
-    )
+    (mine := tmp_path / "mine.yaml").write_text("extends: cascade\nworkload: {backlog_s: 600}")
+    assert start(Machine(work_speed=3), name=str(mine)).experiment.workload.backlog_s == 600
 
 
 def test_another_workload_gets_the_backlog_of_cascade_from_one_extra_run(start):
