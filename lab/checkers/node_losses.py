@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from operator import attrgetter
 
 from lab.checkers.links.pods_evicted import eviction_times_s
+from lab.checkers.quiet_nodes import quiet_nodes
 from lab.checkers.run_times import RunTimes
 from lab.history.history import Event, History
 from lab.history.planned_losses import find_planned_losses
@@ -43,6 +44,7 @@ class NodeLoss:
     node: str
     at_s: float
     is_injected: bool  # A fault took the node away on purpose.
+    is_quiet: bool  # The node had no long backlog, whereas others did.
     is_repeat: bool  # The node had been lost before.
     received: list[Replacement]  # These were scheduled to the node since its previous loss.
     evicted_at_s: list[float] = field(default_factory=list)  # It has one time for each evicted pod.
@@ -82,6 +84,7 @@ class _MoveTracker:
     def __init__(self, history: History, times: RunTimes) -> None:
         self.losses: list[NodeLoss] = []
         self._planned_losses = find_planned_losses(history)
+        self._quiet_nodes = quiet_nodes(history)
 
         self._not_ready_nodes: set[str] = set()
         self._latest_loss_by_node: dict[str, NodeLoss] = {}
@@ -116,6 +119,7 @@ class _MoveTracker:
             node,
             at_s,
             is_injected=any(planned.excuses(node, at_s) for planned in self._planned_losses),
+            is_quiet=node in self._quiet_nodes,
             is_repeat=node in self._latest_loss_by_node,
             received=self._received_by_node.pop(node, []),
         )

@@ -11,12 +11,14 @@ node, which the kernel enforces by throttling. Only the time after the steady ph
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Self
 
 from lab.checkers.conditions import passed_age_at_s
+from lab.checkers.log_backlog import BACKLOG_BYTES_MIN
 from lab.checkers.onset import turned_bad_at_s
 from lab.checkers.periods import Period
+from lab.checkers.quiet_nodes import THROTTLED_RATIO_MIN, quiet_nodes
 from lab.checkers.run_times import RunTimes
 from lab.checkers.running_nodes import LEASE_S, samples_of_running_nodes
 from lab.checkers.series import (
@@ -24,8 +26,11 @@ from lab.checkers.series import (
     by_target,
     periods_above,
     samples_after_steady,
+    samples_between,
+    steady_peak,
     steady_range,
     streaks_above,
+    timed_values,
     with_timeouts_as_values,
 )
 from lab.checkers.system_cpu import cpu_budgets
@@ -38,9 +43,6 @@ MISSED_RENEWAL_GAP_S = LEASE_S / 2
 """A gap of half the lease means a missed renewal. It only counts on a node that is short of CPU,
 since a busy API server also delays renewals."""
 
-THROTTLED_RATIO_MIN = 0.8
-"""A shortage needs throttling in at least this share of scheduler periods. An idle node briefly
-reaches 0.4."""
 THROTTLED_THRESHOLD_MAX = 0.95
 """A node's own threshold stays this low, even if bursts throttle it in the steady phase."""
 BUSY_CORES_SHARE_MIN = 0.9
@@ -86,6 +88,38 @@ class NodeSamples:
             cri_calls=samples_of_running_nodes(history, "cri_latency_ms"),
             status_calls=samples_of_running_nodes(history, "container_status_ms"),
             list_ages=samples_of_running_nodes(history, "kubelet_list_age_s"),
+        )
+
+    def without_bursts_of_quiet_nodes(self, history: History, times: RunTimes) -> Self:
+        """Leave out the seconds after Kafka's return in which a quiet node ships its own lines.
+
+        Even a quiet node has the ordinary lines of the pause, and is busy with them for a moment.
+        If it does not come out of that, the lease gap of its later samples still shows the onset.
+        """
+        returned = history.first_event("backlog", state="end")
+        if returned is None or not (quiet := quiet_nodes(history)):
+            return self
+
+        burst_ends_s = {}
+        for node in quiet:
+            sizes = history.samples("log_backlog_bytes", node)
+            usual_bytes = max(2 * steady_peak(sizes, times), BACKLOG_BYTES_MIN)
+            later = timed_values(samples_between(sizes, returned.at_s, times.end_s))
+            drained_s = next((at_s for at_s, size in later if size <= usual_bytes), None)
+            if drained_s is not None:
+                burst_ends_s[node] = drained_s + SYMPTOM_LAG_S
+
+        def outside_bursts(series: Series) -> Series:
+            return [
+                sample
+                for sample in series
+                if not returned.at_s <= sample.at_s < burst_ends_s.get(sample.target, 0)
+            ]
+
+        return replace(
+            self,
+            lease_gaps=outside_bursts(self.lease_gaps),
+            cri_calls=outside_bursts(self.cri_calls),
         )
 
     def later_cri_calls(self, times: RunTimes) -> list[Sample]:

@@ -120,8 +120,8 @@ def _print_chains_of_causes(
         paragraphs += causes.explanation_lines(answer, clock.zero_s)
     if any(answer.path for answer in answers):
         paragraphs.append(f"{clock.note} {causes.CAUSE_CAVEAT}")
-    else:
-        paragraphs.append(f"{clock.note} no link fired; ask about an event by its number")
+    elif not answers:
+        paragraphs.append("No link fired; ask about an event by its number.")
     paragraphs += causes.pod_move_lines(history, event)
 
     lines = screen.wrap("\n".join(paragraphs), hang=2, columns=console.columns)

@@ -148,12 +148,18 @@ def _fired_result(late: Sequence[LinkResult], cause_end: _CauseEnd) -> LinkResul
     # Poison keeps itself alive, so it is the likeliest reason why the others stay out too.
     causes = [result.link for result in sorted(late, key=was_poisoned, reverse=True)]
     poisoned = "the gossip pool was still poisoned, and " if any(map(was_poisoned, late)) else ""
+    reason = f"{cause_end.describe_deadline()}, {poisoned}these links had not recovered: {names}"
+
+    # A platform that is only slow to replace its pods misses the deadline too.
+    recovered_at_s = latest_time_s([result.recovered_at_s for result in late])
+    if recovered_at_s is not None:
+        reason += f"; they had recovered {recovered_at_s - cause_end.deadline_s:.0f} s later"
     return LINK.result(
         "fired",
-        f"{cause_end.describe_deadline()}, {poisoned}these links had not recovered: {names}",
+        reason,
         fired_at_s=cause_end.deadline_s,
         peak=float(len(late)),
-        recovered_at_s=latest_time_s([result.recovered_at_s for result in late]),
+        recovered_at_s=recovered_at_s,
         evidence={**cause_end.as_evidence(), "still_out": numbers, "explained_by": causes},
     )
 

@@ -12,6 +12,7 @@ from typing import Any
 from lab.checkers.conditions import is_unanswered
 from lab.checkers.links.link_numbers import FLOOD_LINK, STARVATION_LINK
 from lab.checkers.links.nodes_not_ready import describe_node_count
+from lab.checkers.quiet_nodes import THROTTLED_RATIO_MIN, quiet_nodes
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.running_nodes import LEASE_S
@@ -29,7 +30,6 @@ from lab.checkers.starvation import (
     MISSED_RENEWAL_GAP_S,
     SLOW_CRI_MS_MIN,
     STALE_LIST_AGE_S,
-    THROTTLED_RATIO_MIN,
     NodeSamples,
     find_node_trouble,
 )
@@ -41,7 +41,7 @@ from lab.history.planned_losses import find_node_stops
 
 def check(history: History, times: RunTimes) -> LinkResult:
     """Fire if any node was starved or had a blocked runtime."""
-    samples = NodeSamples.from_history(history)
+    samples = NodeSamples.from_history(history).without_bursts_of_quiet_nodes(history, times)
     steady_gaps = steady_range(samples.lease_gaps, times)
     later_gaps = samples_after_steady(samples.lease_gaps, times)
     if steady_gaps is None or not present_values(later_gaps):
@@ -99,6 +99,13 @@ def _starved_result(
     longest_gap_s = measurement.peak or 0
     verb = "starved" if longest_gap_s >= LEASE_S else "ran short of CPU"
     reason = f"{nodes} {verb}, {first_node} first; the longest lease gap was {longest_gap_s:.0f} s"
+
+    quiet = quiet_nodes(history).intersection(starved_since)
+    if quiet:
+        measurement.evidence["quiet_nodes"] = sorted(quiet)
+        lag_s = min(starved_since[node] for node in quiet) - fired_at_s
+        quiet_gap_s = peak_value([gap for gap in later_gaps if gap.target in quiet]) or 0
+        reason += f"; quiet nodes followed {lag_s:.0f} s later, with gaps up to {quiet_gap_s:.0f} s"
 
     shares = measurement.evidence.get("system_services_share")
     if shares and _lasted_into_flood(recovered_at_s, times):

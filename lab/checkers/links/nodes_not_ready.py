@@ -3,6 +3,8 @@
 A node is *lost* while its Ready condition is False or Unknown. The link *fires* at the first loss,
 because Kubernetes has already waited for a grace period, and is *quiet* without one. A fault that
 takes a node away on purpose has *injected* that loss, and *excuses* it until soon after its heal.
+
+If only some nodes were flooded, the result also says which of the others, the *quiet nodes*, fell.
 """
 
 from collections import defaultdict
@@ -13,6 +15,12 @@ from typing import Any
 
 from lab.checkers.links.link_numbers import NODE_LOSS_LINK, STARVATION_LINK
 from lab.checkers.periods import PeriodCounter
+from lab.checkers.quiet_nodes import (
+    QuietLoss,
+    describe_cause,
+    measure_quiet_loss,
+    split_nodes,
+)
 from lab.checkers.result import Link, LinkResult, Measurement, SteadyRange
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import pluralize
@@ -55,11 +63,23 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     steady = SteadyRange(low=0, high=0, n=node_count)  # Normally, none of the nodes is lost.
     evidence = _collect_evidence(losses, taken_nodes, times)
+    quiet_losses = []
+    if split := split_nodes(history):
+        quiet_losses = [
+            measure_quiet_loss(history, times, node, at_s)
+            for node, at_s in first_loss_times_s(history, times).items()
+            if node in split.quiet
+        ]
+        evidence["flooded_nodes"] = sorted(split.flooded)
+        evidence["quiet_nodes"] = sorted(split.quiet)
+        evidence["quiet_nodes_lost"] = [loss._asdict() for loss in quiet_losses]
     measurement = Measurement(LINK, steady, _most_nodes_lost_at_once(losses), evidence)
 
     if losses:
         reason = _fired_reason(history, losses.keys(), taken_nodes, node_count)
         fired_at_s = min(node_losses[0].begin_s for node_losses in losses.values())
+        if quiet_losses:
+            reason += _describe_spread(quiet_losses, fired_at_s)
         last_end_s = max(loss.end_s for loss in _all_intervals(losses))
         recovered_at_s = last_end_s if last_end_s < times.end_s else None
         return measurement.fired(reason, fired_at_s, recovered_at_s)
@@ -179,6 +199,15 @@ def _fired_reason(
     return reason
 
 
+def _describe_spread(quiet_losses: Sequence[QuietLoss], first_loss_s: float) -> str:
+    names = join_names([loss.node for loss in quiet_losses])
+    lag_s = quiet_losses[0].at_s - first_loss_s
+    return (
+        f"; of the quiet nodes, {names} fell, starting {lag_s:.0f} s after the first loss; "
+        f"{describe_cause(quiet_losses)}"
+    )
+
+
 def first_loss_times_s(
     history: History, times: RunTimes, since_s: float | None = None
 ) -> dict[str, float]:
@@ -207,6 +236,10 @@ def nodes_not_ready_since(history: History, times: RunTimes, since_s: float) -> 
 
 def describe_node_count(history: History, affected: Collection[str], total: int) -> str:
     """Return "3 of 5 app nodes" if only app nodes are affected, and otherwise "3 of 7 nodes"."""
+    split = split_nodes(history)
+    if split and (split.flooded | split.quiet).issuperset(affected):
+        return split.describe_count(affected)
+
     # Only app nodes have a backlog. The simulator has no other nodes, so its count is the same.
     app_nodes = set(history.targets("log_backlog_bytes"))
     if not history.is_simulated and app_nodes.issuperset(affected):

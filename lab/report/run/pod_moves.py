@@ -41,7 +41,8 @@ def _first_untracked_pod_s(losses: Sequence[NodeLoss]) -> float:
 
 def _describe_loss(loss: NodeLoss, origin_s: float, untracked_since_s: float) -> str:
     """Say when a node was lost, and which replacements it had been given before."""
-    lost = f"At {offset(loss.at_s - origin_s)}, {short_node(loss.node)} was lost"
+    node = f"the quiet node {short_node(loss.node)}" if loss.is_quiet else short_node(loss.node)
+    lost = f"At {offset(loss.at_s - origin_s)}, {node} was lost"
     if loss.is_repeat:
         lost += " again"
 

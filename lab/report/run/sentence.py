@@ -9,6 +9,7 @@ makes uncertain. Optional sentences carry their own space, so that the parts can
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 
+from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.link_numbers import (
     BALANCER_LINK,
     CONSUL_LINK,
@@ -24,10 +25,11 @@ from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.table import LINKS
 from lab.checkers.node_losses import find_node_losses
 from lab.checkers.poison import was_poisoned
+from lab.checkers.quiet_nodes import describe_cause, read_quiet_losses
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import format_links, join_with_and, number, pluralize
+from lab.core.formatting import format_links, join_with_and, number, offset, pluralize
 from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
 from lab.faults.effects import Effect
 from lab.faults.table import ACTIONS
@@ -248,16 +250,36 @@ def _describe_cascade(
     _, _, start_of_sentence = opening.rpartition(". ")
     room = SUMMARY_WORDS_MAX - len(start_of_sentence.split())
     cluster = join_with_and(_cluster_clauses_that_fit(clauses, room))
-    pods = (describe_evicted_pods(history) if EVICTION_LINK in clauses else "") + poison
+    pods = describe_evicted_pods(history) if EVICTION_LINK in clauses else ""
+    details = pods + _describe_quiet_nodes(history, verdict) + poison
     services = _service_clauses(verdict, times)
 
     # The outcome ends the last sentence that names a link that fired.
     if clauses.keys().isdisjoint(SERVICE_LINKS):
         cluster = cluster or _describe_other_links(verdict, "nothing failed")
-        return f"{opening} {cluster}{outcome}.{pods}{_as_sentence(services)}"
+        return f"{opening} {cluster}{outcome}.{details}{_as_sentence(services)}"
     if not cluster:
         return f"{opening} {join_with_and(services)}{outcome}."
-    return f"{opening} {cluster}.{pods}{_as_sentence(services, outcome)}"
+    return f"{opening} {cluster}.{details}{_as_sentence(services, outcome)}"
+
+
+def _describe_quiet_nodes(history: History, verdict: Verdict) -> str:
+    """Say whether the loss of nodes spread to those without a backlog, and what took their CPU."""
+    result = verdict.link(NODE_LOSS_LINK)
+    quiet = result.evidence.get("quiet_nodes")
+    if result.status != "fired" or not quiet:
+        return ""
+
+    losses = read_quiet_losses(result.evidence)
+    subject = f"the {pluralize(len(quiet), 'node')} without the backlog"
+    if not losses:
+        return _as_sentence([f"{subject} stayed Ready"])
+
+    first = offset(losses[0].at_s - IncidentClock.from_history(history).zero_s)
+    when = f"at {first}" if len(losses) == 1 else f"from {first} on"
+    if len(losses) < len(quiet):
+        subject = f"{len(losses):,} of {subject}"
+    return _as_sentence([f"{subject} fell {when}; {describe_cause(losses)}"])
 
 
 def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str]:

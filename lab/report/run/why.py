@@ -3,6 +3,7 @@
 Each event names its cause. Steps, faults and load have exact causes. For events of the cluster,
 the cause is the latest earlier event on the same object (`lab.history.causes`), which is likely but
 not proven. If that is Kafka's return, the log lines that waited for Kafka are named in between.
+A quiet node has no long backlog, so the causes of its loss end at whatever took its CPU.
 To explain a link, the search starts at its *evidence*: the first event that shows the link.
 """
 
@@ -17,6 +18,14 @@ from lab.checkers.links.log_flood import broker_heal_events
 from lab.checkers.links.table import LINKS
 from lab.checkers.log_backlog import BACKLOG_BYTES_MIN
 from lab.checkers.node_losses import find_node_losses
+from lab.checkers.quiet_nodes import (
+    CONSUMERS,
+    QuietLoss,
+    describe_cause,
+    describe_cpu_use,
+    measure_quiet_loss,
+    quiet_nodes,
+)
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
@@ -24,6 +33,7 @@ from lab.core.errors import Refused
 from lab.core.formatting import offset, seconds, short_node
 from lab.core.screen import shorten
 from lab.history.history import Event, History
+from lab.history.planned_losses import find_planned_losses
 from lab.report.events import describe_event
 from lab.report.run.chain import name_preceding_link
 from lab.report.run.pod_moves import describe_losses
@@ -56,7 +66,7 @@ class Explanation:
 
     Args:
         question: what was asked about.
-        answer: from the checkers; empty for a single event.
+        answer: from the checkers; empty for most single events.
         path: from the event back to its first cause; empty if no event shows it.
     """
 
@@ -81,13 +91,20 @@ def answer_question(history: History, verdict: Verdict, question: str) -> Explan
         if event is None:
             why = f"the history has events 0 to {len(history.events) - 1}"
             raise Refused(f"explain event {question}", why, "choose one of them")
-        return Explanation(f"event {event.seq}", "", cause_chain(history, event))
+        return _explain_event(history, f"event {event.seq}", event)
 
     event = _first_problem(history, question)
     if event is None:
         why = "the history has no problem of an object with this name"
         raise Refused(f"explain {question}", why, "lab why RUN lists what you can ask")
-    return Explanation(f"the first problem of {question}", "", cause_chain(history, event))
+    return _explain_event(history, f"the first problem of {question}", event)
+
+
+def _explain_event(history: History, question: str, event: Event) -> Explanation:
+    answer = ""
+    if loss := _as_quiet_loss(history, event):
+        answer = f"it was a quiet node, and {describe_cause([loss])}. {describe_cpu_use(loss)}"
+    return Explanation(question, answer, cause_chain(history, event))
 
 
 def explain_link(history: History, verdict: Verdict, number: int) -> Explanation:
@@ -120,7 +137,7 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
         evidence = evidence or _find_evidence(history, cause)
     answer += f": {result.reason}"
     if not evidence:
-        return Explanation(question, answer, ())
+        return Explanation(question, f"{answer}. No event of the history shows it.", ())
 
     late_s = evidence.at_s - result.fired_at_s
     if late_s > EVENT_DELAY_S_MAX:
@@ -135,7 +152,7 @@ def explanation_lines(answer: Explanation, origin_s: float) -> list[str]:
     """Format an explanation, each event with its cause below it. Times count from `origin_s`."""
     heading = f"{answer.question}: {answer.answer}" if answer.answer else f"{answer.question}:"
     if not answer.path:
-        return [heading, "  (no event of the history shows it)"]
+        return [heading]
 
     seq_width = max(len(f"#{event.seq}") for event in answer.path)
     lines = [heading]
@@ -155,7 +172,8 @@ def overview_lines(history: History, verdict: Verdict, columns: int) -> Iterator
             explanation = explain_link(history, verdict, result.link)
             when, _, _ = explanation.answer.partition(": ")
             yield shorten(f"{explanation.question}: {when}", columns)
-            yield shorten(explanation_lines(explanation, clock.zero_s)[1], columns)
+            for evidence in explanation_lines(explanation, clock.zero_s)[1:2]:
+                yield shorten(evidence, columns)
 
 
 def pod_move_lines(history: History, question: str | None) -> list[str]:
@@ -178,6 +196,9 @@ def cause_chain(history: History, event: Event) -> list[Event]:
     """Return `event` and its causes, back to a step of the timeline or the start of the run."""
     chain = [event]
     while event.cause is not None and not _is_step_begin(event):
+        if loss := _as_quiet_loss(history, event):
+            return chain + _causes_of_quiet_loss(history, event, loss)
+
         recorded = _event_by_seq(history, event.cause)
         cause = _cause_via_backlog(history, event, recorded) or recorded
         if cause is None or cause.seq >= event.seq:  # A damaged history could have a loop.
@@ -189,6 +210,29 @@ def cause_chain(history: History, event: Event) -> list[Event]:
 
 def _is_step_begin(event: Event) -> bool:
     return event.kind == "step" and event.get("state") == "begin"
+
+
+def _as_quiet_loss(history: History, event: Event) -> QuietLoss | None:
+    """Measure the loss of a quiet node, if the event is one, and no fault took the node away."""
+    if event.kind != "node" or event.get("node") not in quiet_nodes(history):
+        return None
+
+    times = RunTimes.from_history(history)
+    planned = find_planned_losses(history)
+    is_planned = any(loss.excuses(event["node"], event.at_s) for loss in planned)
+    if times is None or is_planned or not _is_problem(event):
+        return None
+    return measure_quiet_loss(history, times, event["node"], event.at_s)
+
+
+def _causes_of_quiet_loss(history: History, event: Event, loss: QuietLoss) -> list[Event]:
+    """Return the node's last lease gap before its loss, and the last CPU use of the cause."""
+    names = ["lease_gap_s", CONSUMERS[loss.cause].series] if loss.cause else ["lease_gap_s"]
+
+    # Each search continues where the last one ended, so a cause comes before its effect.
+    newest_first = reversed(_events_between(history, history.events[0], event))
+    samples = [_first_sample(newest_first, series, loss.node) for series in names]
+    return [sample for sample in samples if sample]
 
 
 def _cause_via_backlog(history: History, event: Event, recorded: Event | None) -> Event | None:
@@ -253,6 +297,7 @@ def _find_evidence(history: History, result: LinkResult) -> Event | None:
     end_s = result.fired_at_s + EVIDENCE_DELAY_S_MAX
     sources = {*LINKS[result.link].shown_by, *LINKS[result.link].shown_if}
     nodes = set(result.evidence.get("nodes", ()))
+    nodes = (nodes - quiet_nodes(history)) or nodes  # The flooded nodes fail first.
     in_time = [event for event in history.events if begin_s <= event.at_s <= end_s]
     candidates = [event for event in in_time if _could_be_evidence(event, sources, nodes)]
 

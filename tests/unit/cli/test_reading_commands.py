@@ -36,6 +36,13 @@ def test_why_tells_the_path_from_a_link_to_its_step(lab: Lab, run: Path) -> None
     assert "likely but not proven" in text
 
 
+def test_why_says_only_that_a_quiet_link_did_not_fire(lab: Lab, tmp_path: Path) -> None:
+    folder = histories.store(histories.cascade().with_platform().history(), tmp_path / "fired")
+    text = lab("why", folder, "link7").out
+    assert text.startswith("link 7, Vault down: did not fire")
+    assert "no link fired" not in text.lower()
+
+
 @pytest.mark.slow
 def test_diff_prints_a_table_and_writes_a_page(lab: Lab, run: Path, tmp_path: Path) -> None:
     other = histories.store(histories.baseline().history(), tmp_path / "baseline")

@@ -175,7 +175,9 @@ def test_a_link_that_did_not_fire_is_said_to_be_quiet() -> None:
     answer = explain_link(*run("baseline"), 3)
     assert answer.path == ()
     assert answer.answer.startswith("did not fire: all 7 nodes stayed Ready")
-    assert "no event of the history shows it" in explanation_lines(answer, 0)[1]
+    assert explanation_lines(answer, 0) == [
+        "link 3, Nodes NotReady: did not fire: all 7 nodes stayed Ready"
+    ]
 
 
 def test_a_node_is_asked_about_by_either_of_its_names() -> None:
