@@ -6,6 +6,9 @@ for one *link*, a step of the cascade, which *fires* if that step happened.
 
 The neighbour is *poisoned* if its nodes stay healthy, but its agents see the pool churn or answer
 slowly. If one of its own nodes fails, the trouble of its agents proves nothing about the pool.
+
+That is different once a stand-in's members come, because their gossip is then the only new load on
+the neighbour's nodes. If a node becomes NotReady after that, the neighbour is *lost*.
 """
 
 from collections.abc import Sequence
@@ -15,18 +18,22 @@ from typing import Literal
 from pydantic import Field
 
 from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_not_ready
+from lab.checkers.poison import first_arrival_at_s
 from lab.checkers.pool import Pool, measure_pool_recovery
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.sight import without_unseen_claims
+from lab.core.formatting import pluralize
 from lab.experiments.neighbour import NAME_PREFIX, ObservedState, is_neighbour, series_prefix
 from lab.history.history import Event, History
 
 NODE_LINKS = (node_starved.LINK, nodes_not_ready.LINK)
 POOL_LINKS = (gossip_churn.LINK, consul_slow.LINK)
-STATES_WORST_FIRST: Sequence[ObservedState] = ("poisoned", "unknown", "calm")
+STATES_WORST_FIRST: Sequence[ObservedState] = ("lost", "poisoned", "unknown", "calm")
 FIRST_CLUSTER_EVENTS = ("node", "pod", "member_change", "kube_event", "locust", "accounting")
 """Without a prefix, these kinds of events concern only the first cluster."""
+STAND_IN_SERIES = ("stand_in_members_total", "stand_in_members_alive")
+"""These series have no prefix, and concern every cluster in the shared pool."""
 
 
 class NeighbourVerdict(VerdictPart):
@@ -35,6 +42,9 @@ class NeighbourVerdict(VerdictPart):
     pool: Literal["shared", "own"]
     condition: ObservedState
     reason: str
+    nodes_stayed_ready: bool | None = Field(
+        default=None, description="whether none of the neighbour's nodes became NotReady"
+    )
     links: list[LinkResult] = Field(description="links 2, 3, 5 and 6 for the neighbour")
     held_for_failed: int = Field(
         description="how often a running agent of the neighbour was marked as failed, "
@@ -64,10 +74,10 @@ def _judge_cluster(
     results = []
     for link in NODE_LINKS + POOL_LINKS:
         if link.check:  # All four have one, but the field is optional.
-            result = link.check(own_history, times)
+            result = _with_poison_of_agent(link.check(own_history, times))
             results.append(without_unseen_claims(link, result, own_history, times))
 
-    condition, reason = _condition_and_reason(results)
+    condition, reason = _condition_and_reason(results, first_arrival_at_s(own_history))
     # The first cluster and the neighbour each have their own view of the pool, and both count.
     views = (history, own_history)
     false_failures = sum(_count_neighbours_marked_failed(view, times) for view in views)
@@ -75,6 +85,7 @@ def _judge_cluster(
         pool=pool,
         condition=condition,
         reason=reason,
+        nodes_stayed_ready=_nodes_stayed_ready(results),
         links=results,
         held_for_failed=false_failures,
         after_the_kills=measure_pool_recovery(own_history, times),
@@ -84,6 +95,8 @@ def _judge_cluster(
 def neighbour_history(history: History, number: int = 1) -> History:
     """Return the history as one neighbour saw it, in which `neighbour2_node` becomes `node`."""
     prefix = series_prefix(number)
+    config = history.experiment.neighbour
+    shared_series = STAND_IN_SERIES if config and config.pool == "shared" else ()
     probes = [name.removeprefix(prefix) for name in history.probes if name.startswith(prefix)]
 
     # The first event is made up, and tells the checks which probes the neighbour had.
@@ -94,6 +107,8 @@ def neighbour_history(history: History, number: int = 1) -> History:
             if series.startswith(prefix):
                 fields = {**event.fields, "series": series.removeprefix(prefix)}
                 events.append(replace(event, fields=fields))
+            elif series in shared_series:
+                events.append(event)
         elif event.kind.startswith(prefix):
             events.append(replace(event, kind=event.kind.removeprefix(prefix)))
         elif _concerns_all_clusters(event):
@@ -106,14 +121,47 @@ def _concerns_all_clusters(event: Event) -> bool:
     return not is_of_any_neighbour and event.kind not in FIRST_CLUSTER_EVENTS
 
 
-def _condition_and_reason(results: Sequence[LinkResult]) -> tuple[ObservedState, str]:
+def _with_poison_of_agent(result: LinkResult) -> LinkResult:
+    """Reword a result about the stand-in's members, which the neighbour counts at an agent."""
+    if "stand_in_members" not in result.evidence:
+        return result
+
+    phantoms = pluralize(round(result.peak or 0), "gone member")
+    members = pluralize(result.evidence["stand_in_members"], "member")
+    reason = (
+        f"one of its agents listed up to {phantoms} as alive; "
+        f"{members} of the stand-in came and went"
+    )
+    if too_slow := result.evidence["counts_too_slow"]:
+        reason += f"; it was too slow to answer {pluralize(too_slow, 'request')} for that count"
+    if result.status == "fired" and result.fired_at_s != result.evidence["poisoned_at_s"]:
+        reason = f"real members failed or left before the stand-in's came; {reason}"
+
+    measure = "members that one of its agents lists as alive although they are gone"
+    return result.model_copy(update={"reason": reason, "measure": measure})
+
+
+def _nodes_stayed_ready(results: Sequence[LinkResult]) -> bool | None:
+    (readiness,) = (result for result in results if result.link == nodes_not_ready.LINK.number)
+    return None if readiness.status == "unknown" else readiness.status == "quiet"
+
+
+def _condition_and_reason(
+    results: Sequence[LinkResult], first_arrival_s: float | None
+) -> tuple[ObservedState, str]:
     fired = [result for result in results if result.status == "fired"]
     node_link_numbers = {link.number for link in NODE_LINKS}
 
     node_failures = [result for result in fired if result.link in node_link_numbers]
-    if node_failures:
+    own_failures = [result for result in node_failures if _fired_before(result, first_arrival_s)]
+    if own_failures:
         return "unknown", f"its own nodes had trouble: {_describe_links(node_failures)}"
-    if fired:
+
+    stayed_ready = _nodes_stayed_ready(results)
+    if stayed_ready is False:
+        trouble = _describe_links(fired)
+        return "lost", f"it had no fault, but failed after the stand-in's members came: {trouble}"
+    if fired and stayed_ready:
         pool_trouble = _describe_links(fired)
         return "poisoned", f"it had no fault and its nodes stayed Ready, but {pool_trouble}"
 
@@ -121,6 +169,10 @@ def _condition_and_reason(results: Sequence[LinkResult]) -> tuple[ObservedState,
     if unknown:
         return "unknown", _describe_links(unknown)
     return "calm", "its nodes stayed Ready, its agents saw no churn and answered as before"
+
+
+def _fired_before(result: LinkResult, first_arrival_s: float | None) -> bool:
+    return first_arrival_s is None or (result.fired_at_s or 0) < first_arrival_s
 
 
 def _describe_links(results: Sequence[LinkResult]) -> str:

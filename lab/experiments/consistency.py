@@ -174,8 +174,6 @@ def _check_rest_of_pool(experiment: ExperimentFields) -> None:
         conflict = "consul.encryption, because the stand-in has no key"
     elif experiment.workload.agents_per_pod > 1:
         conflict = "workload.agents_per_pod, because the stand-in reaches one agent in each pod"
-    elif experiment.neighbour.shares_the_pool:
-        conflict = "neighbour.pool shared, whose probes would list all members of the stand-in"
     else:
         return
     raise ValueError(f"rest_of_pool.members must be 0 with {conflict}")
@@ -187,6 +185,8 @@ def _check_neighbour(experiment: ExperimentFields) -> None:
         raise ValueError(
             f"expected.neighbour ({expected_state}) needs a neighbour: neighbour.pods is 0"
         )
+    if experiment.neighbour.tight and not experiment.shape.capped:
+        raise ValueError("neighbour.tight needs shape.capped, because it sets a CPU cap")
     if not experiment.neighbour.shares_the_pool:
         return
 

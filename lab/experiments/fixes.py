@@ -212,7 +212,7 @@ def expect_to_hold(unfixed: Experiment) -> list[str]:
         overrides.append("recovery_s_min=0")
     if unfixed.expected.limits_only:
         overrides.append("expected.limits_only=true")
-    if unfixed.expected.neighbour == "poisoned":
+    if unfixed.expected.neighbour in ("poisoned", "lost"):
         overrides.append("expected.neighbour=calm")
     return overrides
 

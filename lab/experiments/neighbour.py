@@ -16,13 +16,14 @@ NAME_PREFIX = "neighbour"
 """The names of the neighbour's pods and gossip members start with `neighbour-`, and the names of
 its series and events with `neighbour_`."""
 
-ExpectedState = Literal["calm", "poisoned", "unasked"]
+ExpectedState = Literal["calm", "poisoned", "lost", "unasked"]
 """What an experiment expects of its neighbour.
 
-A poisoned neighbour stays Ready, but link 5 or 6 fires there. `unasked` accepts any state.
+A poisoned neighbour stays Ready, but link 5 or 6 fires there. A lost one has a node that became
+NotReady after the stand-in's members had come. `unasked` accepts any state.
 """
 
-ObservedState = Literal["calm", "poisoned", "unknown"]
+ObservedState = Literal["calm", "poisoned", "lost", "unknown"]
 """The state in which a run found its neighbour."""
 
 _CREATES_CLUSTER = Traits(simulated=False, needs_kind="it creates a second cluster")
@@ -55,6 +56,11 @@ class Neighbour(Strict):
         gt=0,
         le=16,
         description="CPU cap of its app node in cores; enough that it does not starve on its own",
+    )
+    tight: Annotated[bool, SIMULATED] = Field(
+        default=False,
+        description="leave it no CPU to spare: its app node gets shape.cap_multiple times its use "
+        "at rest, like those of the first cluster, instead of cap_cores",
     )
 
     @property

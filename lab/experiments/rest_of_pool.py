@@ -19,9 +19,9 @@ LIFE_S = 30.0
 """Chosen, because Target did not publish it: the lab evicts a pod this long after its node fails.
 With 10 s, and so three times the rate, one lost node poisons the pool."""
 SUSPECT_S = 13.0
-"""A confirmed suspicion lasts 4 x log10(2,000) seconds (`suspicionTimeout` in memberlist)."""
+"""A confirmed suspicion lasts 4 x log10(2,000) seconds (util.go in memberlist)."""
 PUSH_PULL_INTERVAL_S = 30.0
-"""This is memberlist's `PushPullInterval` on a LAN."""
+"""This is memberlist's interval of push/pull on a LAN."""
 PHANTOMS_TYPICAL = 4_000
 """A poisoned server of the lab lists about this many gone members as alive."""
 

@@ -14,13 +14,14 @@ from lab.core.cluster import Cluster
 from lab.core.protocols import Emit, Probe, Reading, Watch
 from lab.experiments.experiment import Experiment
 from lab.experiments.neighbour import is_neighbour, series_prefix
-from lab.probes import consul
+from lab.probes import consul, poison
 from lab.probes.agent_cpu import agent_cpu
 from lab.probes.gossip import MemberWatch, RunningAgents, member_counts
 from lab.probes.gossip_views import agent_views
 from lab.probes.node_health import LeaseWatch, NodeWatch, node_health
 from lab.probes.nodes import CpuProbe
 from lab.probes.polling import SimpleProbe
+from lab.probes.rest_of_pool import RunningStandIn
 
 
 def split_agents_by_pool(
@@ -53,6 +54,7 @@ class NeighbourContext:
         kube: a client of its API server.
         agents_port: the local port that leads to the Consul agents of its pods.
         running_agents: returns the running agents of its pool (`split_agents_by_pool`).
+        rest_of_pool: the stand-in for the rest of its pool, if that pool has one.
     """
 
     def __init__(
@@ -62,15 +64,22 @@ class NeighbourContext:
         kube: Kube,
         agents_port: int,
         running_agents: RunningAgents,
+        rest_of_pool: RunningStandIn | None = None,
     ) -> None:
         self.prefix = series_prefix(number)
         self.cluster = cluster
         self.agents_port = agents_port
+        self.rest_of_pool = rest_of_pool
 
         # This watch keeps asking the same agent, as the programs on that agent's node do.
-        self.member_watch = MemberWatch(ConsulClient(agents_port, timeout_s=5.0), running_agents)
+        agent = ConsulClient(agents_port, timeout_s=5.0)
+        self.member_watch = MemberWatch(agent, running_agents, self.is_pool_large)
         self.node_watch = NodeWatch(kube.nodes_collection())
         self.lease_watches = [LeaseWatch(source) for source in kube.lease_collections()]
+
+    def is_pool_large(self) -> bool:
+        """Return whether its gossip pool has too many members for a probe to list them."""
+        return self.rest_of_pool is not None and self.rest_of_pool.has_members
 
 
 def neighbour_watches(context: NeighbourContext) -> list[Watch]:
@@ -83,6 +92,7 @@ def neighbour_probes(context: NeighbourContext) -> list[Probe]:
     """Return the probes of a neighbour's nodes and of its Consul agents."""
     cluster = context.cluster
     clock = cluster.clock
+    running_agents = context.member_watch.running_agents
     # With `keep=False`, a client opens a new connection for each request.
     agents = ConsulClient(context.agents_port, timeout_s=10.0, keep=False)
 
@@ -91,9 +101,14 @@ def neighbour_probes(context: NeighbourContext) -> list[Probe]:
         CpuProbe(cluster.app_nodes, cluster.nodes.cpu, clock),
         agent_cpu(cluster.app_nodes, cluster.nodes.consul_agents_cpu_s, clock),
         member_counts(context.member_watch, clock),
-        agent_views(agents, context.member_watch.running_agents),
+        agent_views(agents, running_agents, context.is_pool_large),
         consul.agent_reads(agents, clock),
     ]
+    if context.rest_of_pool:
+        # One of its agents takes the place of the server, which only the first cluster has.
+        agent = ConsulClient(context.agents_port, timeout_s=poison.TIMEOUT_S)
+        meter = poison.PoisonMeter(context.rest_of_pool, running_agents, clock)
+        probes.append(meter.server_probe(agent))
     return [_with_prefix(probe, context.prefix) for probe in probes]
 
 

@@ -19,7 +19,7 @@ from lab.core.protocols import Probe, Reading
 from lab.core.reasons import ReasonCode, code_of
 from lab.core.series import POOL_COUNTS_PROBE, POOL_COUNTS_TIMEOUT_S
 from lab.probes.polling import SimpleProbe, measured, polling_probe, reason
-from lab.probes.rest_of_pool import RestOfPoolWatch
+from lab.probes.rest_of_pool import RunningStandIn
 
 INTERVAL_S = 5.0
 """The counts come with 20 kB of other facts, so they are asked for less often than a short list."""
@@ -49,7 +49,7 @@ class _PoolCounts:
 class PoisonMeter:
     """Counts the phantoms at a server or an agent, once the stand-in has members."""
 
-    rest_of_pool: RestOfPoolWatch
+    rest_of_pool: RunningStandIn
     running_agents: Callable[[], set[str]]
     clock: Clock
     _server_counts: deque[_PoolCounts] = field(default_factory=deque)

@@ -1,31 +1,15 @@
-"""Steers the stand-in for the rest of the gossip pool, and measures what it does and costs.
+"""Measures what the stand-in for the rest of the gossip pool does and costs.
 
-The stand-in's members come in proportion to the replacements of evicted pods that wait to start.
-Other waiting pods, as in a rolling update, add none: the nodes' caps suit a pool of 13 members, so
-a few hundred more would overload them on an ordinary day.
-
-A redeployed pod adds none either, whether or not it has a new gossip key. The stand-in has no key,
-so new members would load only the servers without one, and a key would seem to cure for that alone.
+`lab.workload.rest_of_pool` steers it.
 """
 
-import contextlib
-import threading
-from collections import deque
-from collections.abc import Sequence
+from typing import Protocol
 
-from lab.adapters.pool_stand_in import PoolStandIn, StandInCounts
+from lab.adapters.pool_stand_in import StandInCounts
 from lab.core.clock import Clock
 from lab.core.errors import Unavailable
-from lab.core.nodes import Nodes
-from lab.core.protocols import Emit, Probe, Reading
-from lab.experiments.experiment import Experiment
-from lab.probes.pods import PodWatch
+from lab.core.protocols import Probe, Reading
 from lab.probes.polling import FIRST_READING, Rate, SimpleProbe, missing, reason
-from lab.probes.snapshots import Snapshot
-
-STEERING_INTERVAL_S = 1.0
-SNAPSHOTS_KEPT = 60
-"""These cover more time than the slowest answer of a Consul agent."""
 
 _SERIES = (
     "stand_in_members_total",
@@ -42,8 +26,8 @@ _SERIES = (
 )
 
 
-class RestOfPoolWatch:
-    """Tells the stand-in how many pods wait and where the real members are, and finally ends it.
+class RunningStandIn(Protocol):
+    """Offers what probes may know of the stand-in. The methods raise `Unavailable`.
 
     Attributes:
         life_s: the time from the arrival of a member to its death.
@@ -51,61 +35,16 @@ class RestOfPoolWatch:
             members is too costly for a probe.
     """
 
-    name = "rest_of_pool"
+    life_s: float
+    has_members: bool
 
-    def __init__(
-        self,
-        stand_in: PoolStandIn,
-        pod_watch: PodWatch,
-        experiment: Experiment,
-        nodes: Nodes,
-        core_and_app_nodes: tuple[Sequence[str], Sequence[str]],
-        clock: Clock,
-    ) -> None:
-        self.stand_in = stand_in
-        self.life_s = experiment.rest_of_pool.life_s
-        self.has_members = False
-        self._pod_watch = pod_watch
-        self._pods = experiment.workload.pods
-        self._nodes = nodes
-        self._core_nodes, self._app_nodes = core_and_app_nodes
-        self._clock = clock
-        self._snapshots: deque[Snapshot[StandInCounts]] = deque(maxlen=SNAPSHOTS_KEPT)
-
-    def run(self, _emit: Emit, stop: threading.Event) -> None:
-        while not stop.wait(STEERING_INTERVAL_S):
-            # The stand-in keeps its last steering meanwhile. If it has ended, the probe says so.
-            with contextlib.suppress(Unavailable):
-                self.steer()
-        self.stand_in.close()
-
-    def steer(self) -> None:
-        """Pass on the present state, once the first replacement waits."""
-        waiting = sum(not pod.redeployed for pod in self._pod_watch.waiting_replacements)
-        waiting_share = min(1.0, waiting / self._pods)
-        if waiting_share:
-            self.has_members = True
-        if not self.has_members:
-            return
-
-        # The processes are asked, because a starved kubelet does not report a new pod's address.
-        servers = self._nodes.gossip_addresses(self._core_nodes)
-        agents = self._nodes.gossip_addresses(self._app_nodes)
-        counts = self.stand_in.steer(waiting_share, servers, agents)
-        self._snapshots.append(Snapshot(self._clock.now_s(), counts))
+    def counts(self) -> StandInCounts: ...
 
     def count_alive_since(self, since_s: float) -> int:
-        """Return how many members were alive at any time since then, or a few more.
-
-        Raises:
-            Unavailable: the stand-in does not answer.
-        """
-        earlier = [snapshot for snapshot in list(self._snapshots) if snapshot.at_s <= since_s]
-        died = earlier[-1].counters.died if earlier else 0
-        return self.stand_in.counts().came - died
+        """Return how many members were alive at any time since then, or a few more."""
 
 
-def stand_in_probe(stand_in: PoolStandIn, clock: Clock) -> Probe:
+def stand_in_probe(stand_in: RunningStandIn, clock: Clock) -> Probe:
     """Return a probe of the stand-in's members, its packets, and its use of CPU and memory."""
     cpu_rate = Rate(clock)
 

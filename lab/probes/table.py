@@ -43,7 +43,7 @@ from lab.probes.lb import balancer_answers, balancer_config
 from lab.probes.node_health import LeaseWatch, NodeWatch, node_health, node_pressure
 from lab.probes.nodes import CpuProbe
 from lab.probes.pods import PodWatch, pod_count_probe
-from lab.probes.rest_of_pool import RestOfPoolWatch, stand_in_probe
+from lab.probes.rest_of_pool import RunningStandIn, stand_in_probe
 from lab.probes.services import SERVICE_POD_SELECTOR, ServiceWatch
 from lab.probes.shippers import ShipperUsageProbe, ShipperWatch
 from lab.probes.stolen import StealTimeProbe
@@ -69,7 +69,7 @@ class ProbeContext:
         endpoints: the local ports of the cluster's services.
         core_nodes: the nodes that may have Consul's servers.
         pinned_core_groups: the cores of the app nodes and of the core node, if they are pinned.
-        rest_of_pool: steers the stand-in for the rest of the gossip pool, if the run has one.
+        rest_of_pool: the stand-in for the rest of the gossip pool, if the run has one.
     """
 
     clock: Clock
@@ -88,7 +88,7 @@ class ProbeContext:
     endpoints: Endpoints = DEFAULT_ENDPOINTS
     core_nodes: Sequence[str] = ()
     pinned_core_groups: Sequence[Sequence[int]] = ()
-    rest_of_pool: RestOfPoolWatch | None = None
+    rest_of_pool: RunningStandIn | None = None
 
     def __post_init__(self) -> None:
         self.pod_watch = PodWatch(self.kube.pods_collection())
@@ -120,8 +120,6 @@ def standard_watches(context: ProbeContext) -> list[Watch]:
     watches = [*kubernetes_watches(context), ServiceWatch(service_pods)]
     if context.consul_and_vault:
         watches.append(context.member_watch)
-    if context.rest_of_pool:
-        watches.append(context.rest_of_pool)
     if context.topics:
         watches.append(context.shipper_watch)
     return [*watches, ScrapeWatch(scrape_targets(context), context.clock)]
@@ -230,7 +228,7 @@ def _consul_and_vault_probes(context: ProbeContext) -> list[Probe]:
     return probes
 
 
-def _poison_probes(context: ProbeContext, rest_of_pool: RestOfPoolWatch) -> list[Probe]:
+def _poison_probes(context: ProbeContext, rest_of_pool: RunningStandIn) -> list[Probe]:
     server = ConsulClient(context.endpoints.consul_servers, timeout_s=poison.TIMEOUT_S)
     agents = ConsulClient(context.endpoints.consul_agents, timeout_s=poison.TIMEOUT_S, keep=False)
     meter = poison.PoisonMeter(rest_of_pool, context.running_agents, context.clock)
@@ -238,7 +236,7 @@ def _poison_probes(context: ProbeContext, rest_of_pool: RestOfPoolWatch) -> list
     # Without log files on the app nodes, only the servers' dropped messages can be counted.
     app_nodes = context.app_nodes if context.runtime.logs_to_files else ()
     return [
-        stand_in_probe(rest_of_pool.stand_in, context.clock),
+        stand_in_probe(rest_of_pool, context.clock),
         meter.server_probe(server),
         meter.agent_probe(agents),
         poison.dropped_deaths(context.core_nodes[0], app_nodes, context.nodes.dropped_deaths),

@@ -31,8 +31,8 @@ CONSUL_MULTIPLE_FIELD = "shape.consul_cap_multiple"
 
 _TIME_LAPSE_FIELDS = frozenset({BACKLOG_FIELD, OUTAGE_FIELD})
 
-_PLATFORM_SECTIONS = ("components", "consul", "kafka", "neighbour", "clusters")
-"""These sections of an experiment decide what runs beside the workload."""
+_PLATFORM_SECTIONS = ("components", "consul", "kafka", "clusters")
+"""These sections of an experiment decide what runs beside the workload, on its own nodes."""
 
 
 @dataclass(frozen=True, slots=True)

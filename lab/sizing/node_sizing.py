@@ -35,6 +35,7 @@ from lab.sizing.line_cost import SidecarTotals, measure_burst
 from lab.sizing.loop import Reporter, SizingLoop
 from lab.sizing.machine_values import backlog_and_consul_values
 from lab.sizing.measure import CpuUse, Wait
+from lab.sizing.neighbour_caps import cap_neighbour
 
 SIZING_S_MAX = 760.0
 """The runner allows `NodeSizing.settle` to lengthen the steady phase by this time."""
@@ -86,6 +87,8 @@ class NodeSizing:
         guard: keeps the final caps in place for the rest of the run.
         burst_lines: the lines that the calibration wrote, which the run's totals leave out.
         record: the result for the history, which is empty until `settle` returns.
+        neighbours: the run's small further clusters, which `settle` caps too.
+        neighbour_caps: the use at rest and the cap of each of them, by its name.
     """
 
     def __init__(
@@ -114,6 +117,8 @@ class NodeSizing:
         self._core_node_speed = SpeedProbe(cluster.nodes.fixed_work_cpu_s, CORE_NODE_CORES_TARGET)
         self.burst_lines = 0
         self.record = SizingRecord()
+        self.neighbours: Sequence[ManagedCluster] = ()
+        self.neighbour_caps: dict[str, dict[str, float]] = {}
 
     @property
     def uses_calibration(self) -> bool:
@@ -150,6 +155,7 @@ class NodeSizing:
         # calibration saturates would starve the kubelets, and its nodes would be lost.
         self._cluster.set_cpu_weights(self.experiment.shape.pods_weight)
         final = self._set_caps(self._new_loop(wait, record_event), use)
+        self._cap_neighbours(wait)
 
         flood_figures = self._plan_backlog(final)
         self._require_disk(self.experiment)
@@ -209,6 +215,16 @@ class NodeSizing:
         if final.target_multiple != self.experiment.shape.cap_multiple:
             self._correct_experiment({CAP_MULTIPLE_FIELD: final.target_multiple})
         return final
+
+    def _cap_neighbours(self, wait: Wait) -> None:
+        for neighbour in self.neighbours:
+            with self._console.step(f"Measuring the CPU use of {neighbour.name}"):
+                figures = cap_neighbour(neighbour, self.experiment, wait)
+            self.neighbour_caps[neighbour.name] = figures
+            self._console.text(
+                f"The app node of {neighbour.name} uses {figures['use_cores']:.3f} cores, "
+                f"and has a cap of {figures['cap_cores']:.3f}."
+            )
 
     def _plan_backlog(self, final: CappedUse) -> _FloodFigures:
         if self._mode in (_Mode.CALIBRATED, _Mode.STORED_COST) and self.calibration:

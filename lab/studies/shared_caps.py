@@ -100,7 +100,7 @@ def _load_at_rest(experiment: Experiment) -> tuple[object, ...]:
         experiment.components,
         experiment.consul,
         experiment.vault,
-        experiment.neighbour,
+        experiment.neighbour.model_copy(update={"tight": False}),
         experiment.clusters,
         experiment.shape.runtime,
         experiment.shape.kubelet_housekeeping_s,

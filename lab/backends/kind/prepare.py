@@ -5,6 +5,7 @@ those of the `STEPS` that the experiment needs. The *overlay* is the set of chan
 experiment makes to the lab's manifests.
 """
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
@@ -33,6 +34,7 @@ from lab.images.table import image_of_part
 from lab.logs.table import DEFAULT_SHIPPER, OWN_SHIPPER, SHIPPERS
 from lab.platform import components, evictions, overlay_objects, reset
 from lab.platform import neighbour as neighbour_platform
+from lab.platform.cluster import pinned_cores
 from lab.platform.overlays import Overlay
 from lab.platform.recreate import pause_unrecoverable, why_must_recreate
 from lab.runner import cpu_limits
@@ -248,7 +250,7 @@ def _set_housekeeping(run: Preparation) -> None:
 
 def _set_eviction_flags(run: Preparation) -> None:
     clusters = run.cluster.members if isinstance(run.cluster, ClusterGroup) else [run.cluster]
-    for cluster in clusters:
+    for cluster in (*clusters, *run.neighbours):
         evictions.set_eviction_flags(run.progress, cluster, run.experiment)
 
 
@@ -292,7 +294,8 @@ def _start_neighbours(run: Preparation) -> None:
 
         neighbour.set_cpu_weights(experiment.shape.pods_weight)
         if experiment.shape.capped:
-            neighbour.cap(dict.fromkeys(neighbour.app_nodes, settings.cap_cores))
+            caps = dict.fromkeys(neighbour.app_nodes, settings.cap_cores)
+            neighbour.cap(caps, experiment.shape.cap_period_s)
 
 
 def _open_queries(run: Preparation) -> None:
@@ -306,7 +309,14 @@ def _store_cpu_undo(run: Preparation) -> None:
 
 
 def _pin_nodes(run: Preparation) -> None:
-    run.cluster.pin_nodes(run.experiment.workload.pods)
+    pods = run.experiment.workload.pods
+    run.cluster.pin_nodes(pods)
+
+    # The neighbours' nodes continue the turns in which the app nodes take the cores.
+    cores_per_node = math.ceil(run.experiment.neighbour.cap_cores)
+    for position, neighbour in enumerate(run.neighbours, start=len(run.cluster.app_nodes)):
+        (node,) = neighbour.app_nodes
+        neighbour.pin_node(node, position % pinned_cores(pods), cores_per_node)
 
 
 def _has_group(experiment: Experiment) -> bool:

@@ -49,11 +49,11 @@ from lab.probes.neighbour import (
     split_agents_by_pool,
 )
 from lab.probes.nodes import core_wait_probe, idle_cpu_probe
-from lab.probes.rest_of_pool import RestOfPoolWatch
 from lab.probes.table import ProbeContext, standard_probes, standard_watches
 from lab.runner import cpu_limits
 from lab.sizing.node_sizing import NodeSizing
 from lab.workload.locust import LocalLoadGenerator
+from lab.workload.rest_of_pool import StandInSteering
 from lab.workload.settings import LoadSettings
 
 PACKAGES = ("cascade-lab", "docker", "kubernetes", "py-consul", "kafka-python", "locust")
@@ -114,9 +114,11 @@ class KindWorld:
         if not self._requested.shape.capped:
             return None
         machine = machine_key(self.cluster)
-        return NodeSizing(
+        sizing = NodeSizing(
             self.cluster, self._requested, self._start, machine, self._console, self._require_disk
         )
+        sizing.neighbours = self._neighbours
+        return sizing
 
     def prepare_machine(self) -> Experiment:
         """Build missing images. Return the corrected experiment, without unavailable shippers."""
@@ -216,6 +218,8 @@ class KindWorld:
         watches = [*standard_watches(self._context), *cpu_watches]
         for context in self._neighbour_contexts:
             watches += neighbour_watches(context)
+        if self._steering:
+            watches.append(self._steering)
         return watches
 
     def _cpu_watches(self) -> list[Watch]:
@@ -268,6 +272,8 @@ class KindWorld:
         settings = dict(self._settings_after_reset)
         if self.sizing:
             settings |= self.sizing.record.to_settings()
+        if self.sizing and self._neighbours:
+            settings["neighbour_caps"] = self.sizing.neighbour_caps
         if self._group:
             settings["app_nodes_by_cluster"] = [member.app_nodes for member in self._group.members]
         settings["timers"] = fidelity.timers_of(self._experiment)
@@ -298,19 +304,26 @@ class KindWorld:
         kube = self.cluster.kube()
         context = observation.probe_context(self._experiment, self.cluster, kube, self._deployment)
         context.pinned_core_groups = [cores for cores in self._pinned_cores if cores]
-        if self._experiment.rest_of_pool.members:
-            context.rest_of_pool = self._rest_of_pool_watch(context)
+        context.rest_of_pool = self._steering
         return context
 
-    def _rest_of_pool_watch(self, context: ProbeContext) -> RestOfPoolWatch:
+    @cached_property
+    def _steering(self) -> StandInSteering | None:
+        experiment = self._experiment
+        if not experiment.rest_of_pool.members:
+            return None
+
         cluster = self.cluster
         address = cluster.docker.node_addresses(cluster.name)[cluster.core]
-        settings = {"seed": self._experiment.seed, **self._experiment.rest_of_pool.model_dump()}
+        settings = {"seed": experiment.seed, **experiment.rest_of_pool.model_dump()}
         stand_in = PoolStandIn(cluster.docker, cluster.core, address, settings)
 
-        nodes = ([cluster.core], cluster.app_nodes)
-        return RestOfPoolWatch(
-            stand_in, context.pod_watch, self._experiment, cluster.nodes, nodes, cluster.clock
+        neighbours = self._neighbours if experiment.neighbour.shares_the_pool else []
+        return StandInSteering(
+            stand_in,
+            lambda: self._context.pod_watch.waiting_replacements,
+            experiment,
+            clusters=[cluster, *neighbours],
         )
 
     @cached_property
@@ -339,8 +352,11 @@ class KindWorld:
     @cached_property
     def _neighbour_contexts(self) -> list[NeighbourContext]:
         _, running_agents = split_agents_by_pool(self.cluster.nodes.consul_agents, self._experiment)
+        stand_in = self._steering if self._experiment.neighbour.shares_the_pool else None
         return [
-            NeighbourContext(number, cluster, cluster.kube(), cluster.agents_port, running_agents)
+            NeighbourContext(
+                number, cluster, cluster.kube(), cluster.agents_port, running_agents, stand_in
+            )
             for number, cluster in enumerate(self._neighbours, 1)
         ]
 

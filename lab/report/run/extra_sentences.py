@@ -68,6 +68,11 @@ def _describe_neighbour(neighbour: NeighbourVerdict) -> str:
         f"its running agents were marked as failed {pluralize(neighbour.held_for_failed, 'time')}",
     ]
 
+    if neighbour.nodes_stayed_ready:
+        clauses.append("its nodes stayed Ready")
+    elif neighbour.nodes_stayed_ready is not None:
+        clauses.append("one of its nodes became NotReady")
+
     pool = neighbour.after_the_kills
     if pool is not None and pool.false_positives is not None:
         member_s = f"{pool.false_positives.member_s:,.0f} member-seconds"

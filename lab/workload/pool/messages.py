@@ -28,7 +28,7 @@ _LENGTH = struct.Struct(">H")
 _CHECKSUM = struct.Struct(">I")
 _COMPOUND_HEADER_BYTES = 2
 _REQUEST_BYTES_MAX = 10 * 1024 * 1024
-"""This is memberlist's `maxPushStateBytes`."""
+"""This is the limit that memberlist has for an encrypted list."""
 _LZW_CODE_BITS = 9
 _LZW_CLEAR = 256
 _LZW_FIRST_PHRASE = 258

@@ -20,7 +20,7 @@ from .members import MemberList, Members
 from .messages import State
 
 TIMEOUT_S = 10.0
-"""This is memberlist's `TCPTimeout` on a LAN."""
+"""This is memberlist's time-out for TCP on a LAN."""
 _MEMBERS_PER_WRITE = 1000
 """A list is sent in parts, because a whole copy for each open exchange would take 10 MB."""
 _RECEIVE_BYTES = 65_536

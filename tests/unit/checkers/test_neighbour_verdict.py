@@ -89,3 +89,33 @@ def test_a_run_is_as_expected_if_its_neighbour_is(
     judged = (churned(run) if ill else run).verdict()
     assert (judged.verdict, judged.as_expected) == ("deviated", as_expected)
     assert [reason for reason in judged.reasons if reason.startswith(said)]
+
+
+def beside_stand_in(phantoms: int, pool: str = "shared"):
+    """Let the stand-in's members come from 70 s on. An agent of the neighbour keeps some."""
+    run = story(pool, expected="unasked")
+    run.series("stand_in_members_total", "pool", lambda at_s: max(0, 50 * (min(at_s, 90) - 70)))
+    run.during("stand_in_members_alive", "pool", (71, 100), 500, 0)
+    return run.during("neighbour_gossip_phantoms", "pool", (90, 120), phantoms, 0)
+
+
+@pytest.mark.parametrize(
+    ("pool", "phantoms", "not_ready_at_s", "condition", "reason"),
+    [
+        ("shared", 0, None, "calm", "its nodes stayed Ready"),
+        ("shared", 400, None, "poisoned", "one of its agents listed up to 400 gone members"),
+        ("shared", 400, 100, "lost", "failed after the stand-in's members came: link 3"),
+        ("shared", 400, 65, "unknown", "its own nodes had trouble"),
+        ("own", 0, 100, "unknown", "its own nodes had trouble"),
+    ],
+)
+def test_a_node_that_fails_under_the_gossip_of_a_stand_in_is_a_result(
+    pool, phantoms, not_ready_at_s, condition, reason
+) -> None:
+    run = beside_stand_in(phantoms, pool)
+    if not_ready_at_s:
+        run.add(not_ready_at_s, "neighbour_node", node=NODES[1], ready="Unknown")
+
+    neighbour = run.verdict().evidence.neighbour
+    assert (neighbour.condition, neighbour.nodes_stayed_ready) == (condition, not not_ready_at_s)
+    assert reason in neighbour.reason

@@ -12,7 +12,7 @@ from lab.core.reasons import ReasonCode
 from lab.experiments.rest_of_pool import RestOfPool
 from lab.probes.pods import PodWatch
 from lab.probes.poison import PoisonMeter
-from lab.probes.rest_of_pool import RestOfPoolWatch
+from lab.workload.rest_of_pool import StandInSteering
 
 REAL_MEMBERS = {f"agent-{number}" for number in range(13)}
 
@@ -22,7 +22,7 @@ class FakeStandIn:
         self.shares, self.came, self.died = [], 0, 0
 
     def steer(self, waiting_share, servers, agents):
-        assert (servers, agents) == (["address of core"], ["address of app"])
+        assert (servers, agents) == (["address of core"], ["address of app", "address of other"])
         self.shares.append(waiting_share)
         return self.counts()
 
@@ -41,7 +41,11 @@ def watch(pods, clock):
     experiment = SimpleNamespace(
         workload=SimpleNamespace(pods=2), rest_of_pool=RestOfPool(life_s=10)
     )
-    return RestOfPoolWatch(FakeStandIn(), pods, experiment, nodes, (["core"], ["app"]), clock)
+    main = SimpleNamespace(nodes=nodes, core="core", app_nodes=["app"], clock=clock)
+    neighbour = SimpleNamespace(nodes=nodes, app_nodes=["other"])
+    return StandInSteering(
+        FakeStandIn(), lambda: pods.waiting_replacements, experiment, [main, neighbour]
+    )
 
 
 def evict_and_replace(pods, name):

@@ -159,6 +159,17 @@ def test_neighbour_probes_and_events_have_a_prefix(cluster, number, mark):
     assert events == [f"{mark}node n1"]
 
 
+def test_a_neighbour_lists_no_members_once_those_of_the_stand_in_come(cluster):
+    stand_in = SimpleNamespace(has_members=True)
+    context = NeighbourContext(1, cluster, KUBE, 0, set, stand_in)
+    probes = {probe.name: probe for probe in neighbour_probes(context)}
+
+    assert "neighbour_gossip_counts" in probes
+    for name in ("neighbour_gossip", "neighbour_gossip_views"):
+        (reason,) = set(sampled(probes[name]).values())
+        assert reason.startswith("not asked")
+
+
 def test_agents_are_expected_only_in_their_own_pool():
     everybody = {"app-1", "neighbour-app-1"}
 

@@ -1,0 +1,12 @@
+# yaml-language-server: $schema=../experiment.schema.json
+extends: cascade
+name: production
+title: The cascade, beside a cluster with CPU to spare that shares its gossip pool
+
+# Target's production cluster was in the same pool, had CPU to spare, and survived. The neighbour plays it, and gets no fault.
+# evidence.neighbour in the verdict says whether its nodes stayed Ready.
+# Control arm, with a neighbour that is as full as the first cluster: --set neighbour.tight=true
+neighbour:
+  pods: 2         # A node of the first cluster has as many.
+  pool: shared
+  cap_cores: 0.5  # This is what the first cluster leaves of 2 cores.
