@@ -73,6 +73,9 @@ COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, CommandEntry]] = {
     },
     "Test your own platform": {
         "margin": _main("margin_command", "Show which nodes of your cluster a burst could starve."),
+        "alerts": _main(
+            "alerts_command", "Show which of your Prometheus alerts would have warned."
+        ),
         "shipper": _main(
             "shipper_commands", "Find out when a log shipper loses lines, and fix it."
         ),

@@ -173,6 +173,17 @@ def _answers_error(fields: _Fields) -> str | None:
     return None
 
 
+def _scrape_error(fields: _Fields) -> str | None:
+    if (
+        _is_labels(fields.get("target"))
+        and _is_number(fields.get("interval_s"))
+        and _is_list_of(fields.get("changed"), _is_series_with_value)
+        and _is_list_of(fields.get("gone"), _is_series)
+    ):
+        return None
+    return "a scrape must have a target's labels, interval_s, and lists of changed and gone series"
+
+
 _FURTHER_CHECKS: Mapping[str, Callable[[_Fields], str | None]] = {
     "sample": _sample_error,
     "run": _run_error,
@@ -183,6 +194,7 @@ _FURTHER_CHECKS: Mapping[str, Callable[[_Fields], str | None]] = {
     "accounting": _accounting_error,
     "requests": _requests_error,
     "answers": _answers_error,
+    "scrape": _scrape_error,
 }
 
 
@@ -198,6 +210,18 @@ def _is_number(value: object) -> bool:
     if type(value) is float:
         return isfinite(value)
     return type(value) is int and abs(value) <= COUNT_MAX
+
+
+def _is_labels(labels: object) -> bool:
+    return type(labels) is dict and all(map(_is_name, labels.values()))
+
+
+def _is_series(row: object) -> bool:
+    return type(row) is list and len(row) == 2 and _is_name(row[0]) and _is_labels(row[1])
+
+
+def _is_series_with_value(row: object) -> bool:
+    return type(row) is list and len(row) == 3 and _is_series(row[:2]) and _is_number(row[2])
 
 
 def _is_shipper_row(row: object) -> bool:

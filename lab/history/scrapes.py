@@ -56,13 +56,13 @@ class LatestScrapes:
     """Rebuilds each target's latest scrape from the `scrape` events, which must come in order."""
 
     def __init__(self) -> None:
-        self.by_target: dict[LabelPairs, Scrape] = {}
+        self._by_target: dict[LabelPairs, Scrape] = {}
 
     def observe(self, event: Event) -> Scrape:
         """Return the event's scrape. Each series gets those labels of the target that it lacks."""
         target = event["target"]
         key = tuple(sorted(target.items()))
-        previous = self.by_target.get(key)
+        previous = self._by_target.get(key)
         values = dict(previous.values) if previous else {}
 
         gone = [Series.of(name, target | labels) for name, labels in event["gone"]]
@@ -71,8 +71,8 @@ class LatestScrapes:
         for name, labels, value in event["changed"]:
             values[Series.of(name, target | labels)] = value
 
-        self.by_target[key] = Scrape(event.at_s, event["interval_s"], values, gone)
-        return self.by_target[key]
+        self._by_target[key] = Scrape(event.at_s, event["interval_s"], values, gone)
+        return self._by_target[key]
 
 
 def read_scrapes(events: Iterable[Event]) -> Iterator[Scrape]:

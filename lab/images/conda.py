@@ -82,6 +82,13 @@ KUBECTL = PrebuiltPackages(
     recipe="kubernetes",
     smoke_test=("kubectl", "version", "--client"),
 )
+PROMETHEUS = PrebuiltPackages(
+    names=("prometheus",),
+    version=versions.PROMETHEUS,
+    build=versions.PROMETHEUS_BUILD,
+    recipe="prometheus",
+    smoke_test=("prometheus", "--version"),
+)
 
 
 def has_pinned_builds() -> bool:

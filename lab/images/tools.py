@@ -1,6 +1,6 @@
-"""Provides helm and kubectl, with which the lab renders a user's charts and kustomizations.
+"""Provides helm and kubectl, which render a user's charts and kustomizations, and Prometheus.
 
-Both run on this machine and need no container engine. If the user has not installed one of them,
+All run on this machine and need no container engine. If the user has not installed one of them,
 it is downloaded from conda-forge into the lab's cache on first use.
 """
 
@@ -15,6 +15,7 @@ from lab.images import conda, golang
 
 HELM_INSTALL_URL = "https://helm.sh/docs/intro/install"
 KUBECTL_INSTALL_URL = "https://kubernetes.io/docs/tasks/tools"
+PROMETHEUS_INSTALL_URL = "https://prometheus.io/download"
 
 
 def ensure_helm(progress: Progress) -> Path:
@@ -41,6 +42,17 @@ def ensure_kubectl(progress: Progress) -> Path:
     if users_kubectl := installed_kubectl():
         return users_kubectl
     return _download_once(progress, "kubectl", conda.KUBECTL, KUBECTL_INSTALL_URL)
+
+
+def ensure_prometheus(progress: Progress) -> Path:
+    """Return the user's Prometheus, which may know newer functions, or else the lab's.
+
+    Raises:
+        Unavailable: Prometheus is not installed and cannot be downloaded.
+    """
+    if users_prometheus := shell.which("prometheus"):
+        return users_prometheus
+    return _download_once(progress, "prometheus", conda.PROMETHEUS, PROMETHEUS_INSTALL_URL)
 
 
 def _download_once(

@@ -83,6 +83,11 @@ HELM = "4.2.0"
 
 HELM_BUILD = "h519d9b9_0"
 
+PROMETHEUS = "2.34.0"
+"""Users without Prometheus get this version, which is the newest on conda-forge."""
+
+PROMETHEUS_BUILD = "ha8f183a_0"
+
 CONDA_WHEEL = "py-rattler==0.28.0"
 """This wheel is a conda client, so the host needs no conda."""
 

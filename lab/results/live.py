@@ -161,6 +161,6 @@ class MetricsSource:
             self._replay = _FollowedReplay(replay, LiveMetrics(display_name(replay.name)))
 
         metrics = self._replay.metrics
-        metrics.observe(replay.reader.read_due_events())
+        metrics.observe(replay.reader.read_due_events(), self._index.clock.utc().timestamp())
         was_killed = replay.reader.finished and not metrics.ended  # Its history has no end event.
         return None if was_killed else metrics

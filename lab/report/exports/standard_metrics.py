@@ -17,6 +17,8 @@ UNDATED_INTERVAL_S_MAX = 10.0
 for new ones. The rest stays undated, because Prometheus keeps a dated series for 5 minutes after
 it has gone."""
 
+_METRICS_WITH_UNIX_TIME = frozenset({"kube_lease_renew_time", "kubelet_pleg_last_seen_seconds"})
+
 _Points = list[tuple[float | None, float]]
 """A point has its Unix time, if any, and its value."""
 
@@ -40,6 +42,15 @@ def latest_standard_metrics(scrapes: Iterable[Scrape], started_s: float) -> Iter
         for series, value in scrape.values.items():
             points_by_series[series] = [(at_s, value)]
     return _families(points_by_series)
+
+
+def postponed(scrape: Scrape, delay_s: float) -> Scrape:
+    """Return a scrape as if its run had happened later, so that a replay has no old heartbeats."""
+    values = {
+        series: value + delay_s if series.name in _METRICS_WITH_UNIX_TIME else value
+        for series, value in scrape.values.items()
+    }
+    return scrape._replace(at_s=scrape.at_s + delay_s, values=values)
 
 
 def _families(points_by_series: dict[Series, _Points]) -> Iterator[Metric]:

@@ -45,7 +45,7 @@ def test_the_first_help_has_the_main_commands_and_leads_to_all_others(lab):
     listed = re.findall(r"(?m)^  ([a-z]+)  +[A-Z]", lab("--help").out)
     assert (
         " ".join(listed)
-        == "example doctor up down status heal run experiments sweep edge margin shipper report serve why diff export"
+        == "example doctor up down status heal run experiments sweep edge margin alerts shipper report serve why diff export"
     )
     assert "lab help lists all commands" in lab("--help").out
     assert {path.split()[1] for path in ALL if path != "lab"} <= set(

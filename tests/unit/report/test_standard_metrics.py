@@ -43,3 +43,13 @@ def test_live_metrics_have_the_latest_scrapes_and_date_the_rare_ones():
         'up{job="kubelet"} 1.0 1002000',
         'up{job="vault"} 0.0',
     ]
+
+
+def test_a_replay_keeps_the_age_of_a_heartbeat():
+    header = {"experiment": {"name": "e"}, "started_utc": "1970-01-01T00:16:40+00:00"}
+    renewal = scrape(10.0, "state", 5, [["kube_lease_renew_time", {}, 1007]])
+    metrics = LiveMetrics("run")
+    metrics.observe([Event(0, 0.0, "run", None, header), renewal], replayed_at_s=5000.0)
+
+    lines = sample_lines(prometheus_text(metrics.metric_families()))
+    assert lines == ['kube_lease_renew_time{job="state"} 4997.0']

@@ -1,0 +1,63 @@
+"""Lays out the result of `lab alerts` for one screen."""
+
+from collections import Counter
+
+from lab.alerts.result import STATUSES, AlertReport, AlertResult, RunAlerts
+from lab.core import screen
+
+_ALERT_LINES_MIN = 3
+"""With many runs, each keeps this many lines for its alerts, even if the screen overflows."""
+_NAME_COLUMNS_MAX = 36
+_MISSING_METRICS_SHOWN = 3
+
+
+def describe_report(report: AlertReport, columns: int, *, verbose: bool) -> list[str]:
+    """Return the lines for all runs. Only `verbose` lists all alerts with all their details."""
+    notes = dict.fromkeys(note for run in report.runs for note in run.notes)
+    note_lines = [line for note in notes for line in screen.wrap(note, columns=columns)]
+    # Each run is followed by an empty line, and later by the path of its page.
+    room = (screen.LINES - len(note_lines)) // len(report.runs) - 2
+
+    lines = []
+    for run in report.runs:
+        heading = [
+            line
+            for text in (f"{run.run}: {run.conclusion()}", describe_counts(run))
+            for line in screen.wrap(text, columns=columns)
+        ]
+        if verbose:
+            alert_lines = screen.table([_row(alert) for alert in run.alerts], "  ", columns)
+        else:
+            alert_lines = _brief_lines(run, max(room - len(heading), _ALERT_LINES_MIN), columns)
+        lines += [*heading, *alert_lines, ""]
+    return [*lines, *note_lines]
+
+
+def describe_counts(run: RunAlerts) -> str:
+    """Return how many alerts have each status, and from when the times count."""
+    counts = Counter(alert.status for alert in run.alerts)
+    parts = [f"{status} {counts[status]:,}" for status in STATUSES if counts[status]]
+    return f"Alerts: {', '.join(parts)}. Times count from {run.zero}."
+
+
+def _brief_lines(run: RunAlerts, room: int, columns: int) -> list[str]:
+    """Return one line for each alert that fits. If not all do, name the most missed metrics."""
+    names = [screen.shorten(alert.name, _NAME_COLUMNS_MAX) for alert in run.alerts]
+    width = max(map(len, names))
+    lines = [
+        screen.shorten(
+            f"  {alert.status:<7}  {name:<{width}}  {alert.describe()}".rstrip(), columns
+        )
+        for alert, name in zip(run.alerts, names, strict=True)
+    ]
+
+    missing = Counter(metric for alert in run.with_status("no data") for metric in alert.missing)
+    if len(lines) <= room or not missing:
+        return screen.first_lines(lines, room)
+    most_missed = ", ".join(metric for metric, _ in missing.most_common(_MISSING_METRICS_SHOWN))
+    last_line = screen.shorten(f"  Most often missing: {most_missed}", columns)
+    return [*screen.first_lines(lines, room - 1), last_line]
+
+
+def _row(alert: AlertResult) -> tuple[str, str, str]:
+    return alert.status, alert.name, alert.describe()
