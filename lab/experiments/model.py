@@ -336,7 +336,8 @@ class Expected(Strict):
     neighbour: Annotated[ExpectedState, SIMULATED] = Field(
         "unasked",
         description="state of the neighbour: calm, "
-        "poisoned (it stays Ready, but link 5 or 6 fires there), or unasked (any)",
+        "poisoned (it stays Ready, but link 5 or 6 fires there), "
+        "lost (a node fails after the stand-in's members came), or unasked (any)",
     )
     backlog_may_grow: Annotated[bool, SIMULATED] = Field(
         default=True,

@@ -151,9 +151,10 @@ def _cluster_lines(experiment: Experiment) -> Iterator[str]:
 
     neighbour = experiment.neighbour
     if neighbour.pods:
+        spare_cpu = "no CPU to spare" if neighbour.tight else f"{neighbour.cap_cores:g} cores"
         yield (
             f"create {neighbour.clusters} neighbour cluster(s) until the run is over: "
-            f"{neighbour.pods} pods each, {neighbour.pool} gossip pool"
+            f"{neighbour.pods} pods each, {neighbour.pool} gossip pool, {spare_cpu}"
         )
 
 
