@@ -25,7 +25,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 @pytest.fixture(scope="session")
 def cascade_lab(pytestconfig: pytest.Config) -> Iterator[Callable[..., Any]]:
     """Run an experiment and fail unless links stay quiet:
-    `cascade_lab("cascade", quiet=[3, 4, 6], components=["remedy"])`.
+    `cascade_lab("cascade", quiet=[3, 4, 6], components=["my-fix"])`.
 
     `cascade_lab.shipper_test("./chart", quick=True)` runs a shipper test, and fails if lines are
     lost.

@@ -115,8 +115,8 @@ def check_for_containers(experiment: Experiment) -> None:
 def check_for_existing_cluster(experiment: Experiment) -> None:
     """Refuse an experiment whose faults, settings or limits need nodes that the lab may change."""
     why_kind: dict[str, str | None] = {}
-    for action in experiment.actions:
-        why_kind[action.name] = action.only_on_kind
+    for fault in experiment.faults:
+        why_kind[fault.name] = fault.only_on_kind
     for setting in iter_settings(experiment):
         if not setting.is_default:
             is_option = experiment.is_set_by_option(setting.path)

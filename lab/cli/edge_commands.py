@@ -101,7 +101,7 @@ JsonResultOption = Annotated[
     "lab edge cascade --shipper ./chart -f values.yaml --at-least 15m",
     "lab edge slow-consul.yaml --vary faults.0.delay_ms=50..2000",
     "lab edge cascade --world sim",
-    "lab edge cascade --fix sidecar-limit --out remedies",
+    "lab edge cascade --fix sidecar-limit --out fixes",
     "lab edge cascade --vary workload.lines_per_request=50..500 --at-least 100 --out lines",
     "lab edge cascade --vary outage_s=1m..15m --context staging --dry-run",
     exits="0 done, 1 harm was found up to --at-least, 2 usage or refused, 3 no clear result, "

@@ -1,7 +1,7 @@
 """Prints the fields of an experiment for `lab experiments fields`: in brief, in full, or as JSON.
 
-Every experiment has the general fields, such as `workload.pods`. Each kind of fault, remedy and
-action has further fields, and so has a limit. The full list gives each of these its own section.
+Every experiment has the general fields, such as `workload.pods`. Each kind of fault and action has
+further fields, and so has a limit. The full list gives each of these its own section.
 """
 
 from collections.abc import Iterator
@@ -11,16 +11,9 @@ from rich.markup import escape
 from rich.table import Table
 
 from lab.core.formatting import unwrap
-from lab.experiments.fields import (
-    FieldDoc,
-    action_fields,
-    all_fields,
-    fault_fields,
-    limit_fields,
-    remedy_fields,
-)
+from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields
 from lab.experiments.limits import Limit
-from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 from lab.live.console import LabConsole
 
 PIPED_OUTPUT_COLUMNS = 10_000
@@ -37,7 +30,7 @@ class _Section:
 
 
 def print_overview(console: LabConsole) -> None:
-    """Print only names: of the general fields by group, and of the faults, remedies and actions."""
+    """Print only names: of the general fields by group, and of the faults and actions."""
     names_by_group: dict[str, list[str]] = {}
     for field in all_fields():
         group, _, name = field.path.rpartition(".")
@@ -47,7 +40,6 @@ def print_overview(console: LabConsole) -> None:
         label = f"{group}.*" if group else "fields"
         console.text(f"{label}: {', '.join(names)}")
     console.text(f"faults: {', '.join(FAULTS)}")
-    console.text(f"remedies: {', '.join(REMEDIES)}")
     console.text(f"actions: {', '.join(OPERATOR_ACTIONS)}")
 
     command = "lab experiments fields --verbose | grep pods"
@@ -103,13 +95,10 @@ def _build_table() -> Table:
 def _sections() -> Iterator[_Section]:
     yield _Section(all_fields())
 
-    # The field that names the fault or the remedy is left out, because the heading has that name.
+    # The field that names the fault is left out, because the heading has that name.
     for name, fault in FAULTS.items():
         fields = [field for field in fault_fields(name) if field.path != "faults.N.fault"]
         yield _Section(fields, name, unwrap(fault.__doc__))
-    for name, remedy in REMEDIES.items():
-        fields = [field for field in remedy_fields() if field.path != "remedies.N.remedy"]
-        yield _Section(fields, name, unwrap(remedy.__doc__))
 
     for name, action in OPERATOR_ACTIONS.items():
         yield _Section(action_fields(name), name, unwrap(action.__doc__))

@@ -97,7 +97,7 @@ SchedulerOption = Annotated[
     "lab sweep cascade --fix sidecar-limit --fix rsyslog --repeat 10 --stop-early --out fixes",
     "lab sweep gossip-poison --vary consul.version=1.2.2,1.2.3 --vary consul.encryption=off,on "
     "--out versions",
-    "lab sweep gossip-cure --arm 'nothing: remedies=[]' --arm 'no key: remedies.0.key=unchanged' "
+    "lab sweep gossip-cure --arm 'nothing: runbook=[]' --arm 'no key: runbook.0.key=unchanged' "
     "--arm 'new key' --out cure",
     "lab sweep rehearsal --runbook add-app-cpu --runbook ./mine.yaml --repeat 3 --out ways-out",
     "lab sweep cascade --world sim --vary workload.pods=30,50 --repeat 100 --out seeds",

@@ -13,10 +13,7 @@ from lab.core.nodes import Nodes
 
 
 class Redeployment(Protocol):
-    """Replaces all Consul agents and servers in a rolling update.
-
-    The progress is stored in the cluster, so another process can ask for it or stop the update.
-    """
+    """Replaces all Consul agents and servers in a rolling update."""
 
     def begin(
         self, mark: str, key: Literal["new", "unchanged"], share: float, *, verify: bool
@@ -26,19 +23,13 @@ class Redeployment(Protocol):
         Args:
             mark: a name that identifies this redeployment.
             key: `new` switches to an unused gossip key, unless the overlay uses one key everywhere.
-            share: the largest share of the pods that may be down at the same time.
+            share: the share of the pods that may be down at once. One pod may always be down.
             verify: whether the agents reject unencrypted gossip.
 
         Raises:
             Aborted: the servers did not get the key in time.
             LabError: there are no servers, or the core node did not answer in time.
         """
-
-    def is_under_way(self) -> bool:
-        """Return whether pods are still being replaced."""
-
-    def stop(self) -> None:
-        """Stop the redeployment, if it is running. Pods that were replaced stay."""
 
     def count_replaced_pods(self) -> int:
         """Return the number of pods that were replaced so far."""

@@ -40,7 +40,6 @@ UNSUPPORTED_FIELDS = (
     "rest_of_pool.members",
     "vault.storage",
     "neighbour.pods",
-    "remedies",
     "components",
     "runbook",
     "hold",

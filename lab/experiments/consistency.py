@@ -30,7 +30,6 @@ _SCALING_FAULTS = frozenset({"churn-pods", "rolling-update"})
 _FIELDS_THAT_NEED_RECOVERY = (
     "hold",
     "runbook",
-    "remedies",
     "limits",
     "recovery_ends_early",
     "neighbour.pods",
@@ -50,7 +49,6 @@ def check_consistency(experiment: ExperimentFields, known_links: Collection[int]
 
     # Only the first conflict is reported, so the order decides which message the user sees.
     _check_faults(experiment)
-    _check_remedies(experiment)
     _check_logging(experiment)
     _check_consul(experiment)
     _check_rest_of_pool(experiment)
@@ -90,15 +88,6 @@ def _check_faults(experiment: ExperimentFields) -> None:
             )
 
     check_same_kind(experiment.faults)
-
-
-def _check_remedies(experiment: ExperimentFields) -> None:
-    for index, remedy in enumerate(experiment.remedies):
-        if remedy.heal_at_s > _recovery_end_s(experiment):
-            raise ValueError(
-                f"remedies.{index}.heal_at_s ({remedy.heal_at_s:g}) "
-                "must not be after the end of the recovery phase"
-            )
 
 
 def _check_logging(experiment: ExperimentFields) -> None:
@@ -156,8 +145,6 @@ def _fields_that_need_consul(experiment: ExperimentFields) -> Iterator[str]:
         yield "workload.agents_per_pod"
     if experiment.neighbour.pods:
         yield "neighbour.pods"
-    if experiment.remedies:
-        yield "remedies"
     if LINKS_THAT_NEED_CONSUL.intersection(experiment.hypothesis_links):
         yield "hypothesis_links"
 
@@ -190,10 +177,9 @@ def _check_neighbour(experiment: ExperimentFields) -> None:
     if not experiment.neighbour.shares_the_pool:
         return
 
-    if experiment.consul.encryption != "off" or experiment.remedies:
+    if experiment.consul.encryption != "off":
         raise ValueError(
-            "neighbour.pool (shared) needs consul.encryption off and no remedies: "
-            "its agents do not have the key"
+            "neighbour.pool (shared) needs consul.encryption off: its agents do not have the key"
         )
     if experiment.workload.gossip_slowdown > 1:
         raise ValueError(
@@ -302,6 +288,10 @@ def _check_runbook(experiment: ExperimentFields, known_links: Collection[int] | 
     for index, step in enumerate(experiment.runbook):
         if not is_possible(step, experiment):
             raise ValueError(f"runbook.{index}.action ({step.action}) needs {step.needs}")
+        # The neighbour's agents would not get the key.
+        is_new_run = known_links is not None
+        if step.action == "new-gossip-key" and experiment.neighbour.shares_the_pool and is_new_run:
+            raise ValueError(f"runbook.{index}.action (new-gossip-key) needs neighbour.pool own")
         if step.action == "scale-app" and scaling_faults:
             raise ValueError(
                 f"runbook.{index}.action (scale-app) cannot be used with the fault "

@@ -26,7 +26,7 @@ CONNECTION_LIMIT_VERSIONS: frozenset[ConsulVersion] = frozenset({"1.22.3"})
 Encryption = Literal["off", "on", "on-without-verify", "same-key-everywhere"]
 """The encryption with which a run starts.
 
-With same-key-everywhere, a remedy that would deploy agents with a new key gives them the old one.
+With same-key-everywhere, the action new-gossip-key gives the new agents the old key.
 """
 
 _NEEDS_LOCAL_KEYS = Traits(simulated=False, needs_kind="its keys are stored for the local lab")

@@ -6,6 +6,7 @@ should be told about them.
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from typing import Any
 
 from pydantic import PrivateAttr, ValidationInfo, model_validator
 
@@ -13,6 +14,7 @@ from lab.experiments.consistency import check_consistency
 from lab.experiments.fault_times import set_default_heals
 from lab.experiments.locations import Location, find_origin, overlaps, parse_location
 from lab.experiments.model import ExperimentFields
+from lab.experiments.remedies import without_remedies
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +33,13 @@ class Experiment(ExperimentFields):
     """An experiment has four phases: steady, outage, flood and recovery."""
 
     _record: LoadRecord = PrivateAttr(LoadRecord())
+
+    @model_validator(mode="before")
+    @classmethod
+    def _replace_remedies(cls, fields: Any, info: ValidationInfo) -> Any:
+        if not isinstance(fields, dict):
+            return fields
+        return without_remedies(fields, is_stored=not info.context)
 
     @model_validator(mode="after")
     def _complete_and_check(self, info: ValidationInfo) -> "Experiment":

@@ -85,11 +85,6 @@ def action_fields(action: str) -> list[FieldDoc]:
     return [field for field in fields if field.path != f"runbook.{ANY_INDEX}.action"]
 
 
-def remedy_fields() -> list[FieldDoc]:
-    """Return the fields of the only kind of remedy, as `remedies.N.*`."""
-    return list(_fields_under(("remedies", ANY_INDEX), schema_at(("remedies", 0))))
-
-
 def limit_fields() -> list[FieldDoc]:
     """Return the fields of a limit, as `limits.N.*`."""
     return list(_fields_under(("limits", ANY_INDEX), schema_at(("limits", 0))))

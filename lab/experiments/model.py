@@ -41,8 +41,7 @@ from lab.experiments.time_lapse import FLOOD_S, TimeLapse, find_kafka_outage
 from lab.experiments.traits import NOT_SIMULATED, SIMULATED, Traits
 from lab.experiments.vault import Vault
 from lab.faults.effects import Effect
-from lab.faults.fault import Action
-from lab.faults.table import AnyFault, AnyRemedy
+from lab.faults.table import AnyFault
 from lab.logs import table as shipper_table
 
 LINES_PER_REQUEST = 20
@@ -459,13 +458,9 @@ class ExperimentFields(Strict):
     faults: Annotated[list[Annotated[AnyFault, Field(discriminator="fault")]], SIMULATED] = Field(
         default_factory=list
     )
-    remedies: Annotated[list[AnyRemedy], NOT_SIMULATED] = Field(
-        default_factory=list, description="actions at fixed times during the run"
-    )
     runbook: Annotated[list[RunbookStep], _ACTS_ON_KIND] = Field(
         default_factory=list,
-        description="actions that an operator takes once the incident has begun, "
-        "each with its trigger",
+        description="actions that an operator takes during the run, each with its trigger",
     )
     components: Annotated[list[str], SIMULATED] = Field(
         default_factory=list,
@@ -503,11 +498,6 @@ class ExperimentFields(Strict):
                 "without expected.links or hypothesis_links"
             )
         return self
-
-    @property
-    def actions(self) -> list[Action]:
-        """Return the faults, then the remedies. The timeline refers to each by its index here."""
-        return [*self.faults, *self.remedies]
 
     @property
     def time_lapse(self) -> TimeLapse | None:

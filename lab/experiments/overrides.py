@@ -12,6 +12,7 @@ from lab.core.redaction import redact_argument
 from lab.experiments.draft import Assignment
 from lab.experiments.fields import allowed_values_at, is_text_field
 from lab.experiments.locations import DEPLOYMENT, Location, is_within, parse_location
+from lab.experiments.remedies import REPLACED
 from lab.experiments.yaml_source import (
     PARSER_ERRORS,
     refuse_excessive_aliases,
@@ -36,6 +37,9 @@ def parse_override(override: str) -> Assignment:
 
     if location[0] == "extends":
         raise Refused(_use(override), "only a file can extend another", "write it in the file")
+    if location[0] == "remedies":
+        advice = "write it as --set runbook=[] or --set runbook.0.key=unchanged"
+        raise Refused(_use(override), REPLACED, advice)
 
     value = to_plain_data(_parse_value(text, location, override))
     return Assignment(location, value, f"--set {redact_argument(override)}")

@@ -1,7 +1,6 @@
 """Defines everything that a run can do to the platform on purpose, with one file for each kind.
 
 * A *fault* is damage that can be undone, such as a frozen Kafka (`fault.py`).
-* A *remedy* is a fix that the experiment applies at a fixed time (`fault.py`).
 * An *operator's action* is a step of a runbook, or one taken by hand (`operator_action.py`).
 
 Each class is also the model of its entry in an experiment file, so users read its docstring and the

@@ -1,7 +1,7 @@
 """Defines the action `new-gossip-key`, with which Target cured its poisoned gossip pool.
 
-The action does what the remedy `redeploy-agents` does at a fixed time. It has nothing to undo on
-the nodes: the redeployment first marks the cluster as changed, so the next run replaces all of it.
+The action has nothing to undo on the nodes: the redeployment first marks the cluster as changed, so
+the next run replaces all of it.
 """
 
 from typing import Literal
@@ -26,8 +26,14 @@ class NewGossipKey(OperatorAction):
     key: Literal["new", "unchanged"] = Field(
         "new", description="unchanged: only redeploy, which is the control"
     )
+    verify: bool = Field(
+        True, description="reject unencrypted gossip; otherwise old agents can still take part"
+    )
     share_at_once: float = Field(
-        1.0, gt=0, le=1, description="share of the pods that may be down at the same time"
+        1.0,
+        gt=0,
+        le=1,
+        description="share of the pods that may be down at the same time, but at least one pod",
     )
 
     def read_baseline(self, targets: Targets) -> Baseline:
@@ -36,7 +42,7 @@ class NewGossipKey(OperatorAction):
 
     def apply(self, targets: Targets, baseline: Baseline) -> None:
         redeployment = targets.cluster.redeployment()
-        redeployment.begin(baseline["mark"], self.key, self.share_at_once, verify=True)
+        redeployment.begin(baseline["mark"], self.key, self.share_at_once, verify=self.verify)
 
     def undo(self, targets: Targets, baseline: Baseline) -> None:
         pass

@@ -1,4 +1,4 @@
-"""Lists every fault, remedy and operator's action.
+"""Lists every fault and operator's action.
 
 The unions are the types of an experiment's fields, from which its schema and the reference manual
 are made. The dictionaries find a class by the name that experiments, histories and the ledger use.
@@ -11,7 +11,7 @@ from lab.faults.add_cpu import AddAppCpu, AddConsulCpu
 from lab.faults.churn_pods import ChurnPods
 from lab.faults.cut_off_node import CutOffNode
 from lab.faults.do_nothing import DoNothing
-from lab.faults.fault import Action, Fault, Remedy
+from lab.faults.fault import Fault
 from lab.faults.flap_broker import FlapBroker
 from lab.faults.freeze_node_shippers import FreezeNodeShippers
 from lab.faults.kill_agents import KillAgents
@@ -26,7 +26,6 @@ from lab.faults.pause_agents import PauseAgents
 from lab.faults.pause_broker import PauseBroker
 from lab.faults.pause_proxy import PauseProxy
 from lab.faults.pause_shippers import PauseShippers
-from lab.faults.redeploy_agents import RedeployAgents
 from lab.faults.reject_requests import RejectRequests
 from lab.faults.rolling_update import RollingUpdate
 from lab.faults.scale_app import ScaleApp
@@ -54,8 +53,6 @@ AnyFault = (
     | SlowNetwork
 )
 
-AnyRemedy = RedeployAgents
-
 AnyOperatorAction = (
     AddAppCpu
     | AddConsulCpu
@@ -72,10 +69,8 @@ _AnyShipperTestFault = LineWriters | CutOffNode | FreezeNodeShippers | PauseProx
 
 def _classes_by_name(union: Any, name_field: str) -> dict[str, Any]:
     """Map the name of each class in a union to the class, as in {"pause-broker": PauseBroker}."""
-    classes = get_args(union) or [union]  # A single class is no union.
-
     classes_by_name = {}
-    for model in classes:
+    for model in get_args(union):
         # A class states its name as the type of a field, as in `fault: Literal["pause-broker"]`.
         name = get_args(model.model_fields[name_field].annotation)[0]
         classes_by_name[name] = model
@@ -83,12 +78,8 @@ def _classes_by_name(union: Any, name_field: str) -> dict[str, Any]:
 
 
 FAULTS: dict[str, type[Fault]] = _classes_by_name(AnyFault, "fault")
-REMEDIES: dict[str, type[Remedy]] = _classes_by_name(AnyRemedy, "remedy")
 OPERATOR_ACTIONS: dict[str, type[OperatorAction]] = _classes_by_name(AnyOperatorAction, "action")
 
-ACTIONS: dict[str, type[Action]] = {**FAULTS, **REMEDIES}
-"""An experiment injects and heals these at fixed times, unlike the `OPERATOR_ACTIONS`."""
-
-SHIPPER_TEST_FAULTS: dict[str, type[Action]] = _classes_by_name(_AnyShipperTestFault, "fault")
+SHIPPER_TEST_FAULTS: dict[str, type[Fault]] = _classes_by_name(_AnyShipperTestFault, "fault")
 """Only a shipper test injects these faults. The ledger has them like any other, but an experiment
 cannot name them."""

@@ -12,8 +12,8 @@ from typing import Any
 from lab.agent.nodes import KUBELET, PODS, PODS_SLICE
 from lab.experiments.experiment import Experiment
 from lab.experiments.fixes import EXPECT_HELD, FIXES, whole_platform_links
-from lab.faults.fault import Action
-from lab.faults.table import ACTIONS
+from lab.faults.fault import Fault
+from lab.faults.table import FAULTS
 from lab.history.events import Sample
 from lab.history.experiment import StoredExperiment
 
@@ -133,7 +133,7 @@ def declared_fields(
     The settings are not validated, because another version of the lab may have written them. A
     fault that is unknown or damaged has no effects.
     """
-    fault_class = ACTIONS.get(str(name))
+    fault_class = FAULTS.get(str(name))
     if fault_class is None:
         return {"effects": []}
 
@@ -144,7 +144,7 @@ def declared_fields(
         return {"effects": []}
 
 
-def _usable_settings(fault_class: type[Action], settings: Mapping[str, Any]) -> dict[str, Any]:
+def _usable_settings(fault_class: type[Fault], settings: Mapping[str, Any]) -> dict[str, Any]:
     """Drop the unknown settings, and those of a wrong type for which the class has a default."""
     usable = {}
     for name, field in fault_class.model_fields.items():

@@ -11,7 +11,7 @@ from typing import Any
 
 from lab.core.formatting import long_duration, short_node
 from lab.faults.slow_network import PATH_WORDS
-from lab.faults.table import ACTIONS as FAULTS_AND_REMEDIES
+from lab.faults.table import FAULTS
 from lab.history.history import Event
 from lab.report.events import describe_event
 from lab.report.run.state import RunState
@@ -69,7 +69,7 @@ def _narrate_fault(event: Event, run: RunState) -> str | None:
 
 
 def _leaves_nothing_to_heal(name: str) -> bool:
-    fault_class = FAULTS_AND_REMEDIES.get(name)
+    fault_class = FAULTS.get(name)
     return fault_class is not None and fault_class.acts_once
 
 

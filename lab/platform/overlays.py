@@ -160,7 +160,7 @@ class Overlay:
 def _may_get_new_key(experiment: Experiment) -> bool:
     may_act_by_hand = experiment.hold and experiment.workload.consul_and_vault
     has_step = any(isinstance(step, NewGossipKey) for step in experiment.runbook)
-    return bool(experiment.remedies) or has_step or may_act_by_hand
+    return has_step or may_act_by_hand
 
 
 def apply_overlay(overlay: Overlay, kube: Kube, apply_objects: Callable[[Overlay], None]) -> None:

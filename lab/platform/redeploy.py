@@ -20,6 +20,7 @@ from pydantic import SecretStr
 from lab.adapters.kube import DEPLOYMENTS, PODS, REDEPLOYED_ANNOTATION, Kube, Object, label_selector
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted, Command, LabError, Unavailable
+from lab.faults.operator_action import floor_share
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_file, gossip_key
 from lab.platform.kube_status import is_terminating, uid_of
@@ -63,21 +64,11 @@ class RollingRedeployment:
                 cause = "no server process found"
                 raise LabError("restart the Consul servers", cause, Command("lab status"))
 
-            limits = {"maxUnavailable": f"{round(share * 100)}%", "maxSurge": 0}
+            # Kubernetes rejects a rolling update in which no pod may be down.
+            pods = kube.get(APP_PATH)["spec"]["replicas"]
+            limits = {"maxUnavailable": max(1, floor_share(share, pods)), "maxSurge": 0}
             strategy = {"type": "RollingUpdate", "rollingUpdate": limits}
-            spec = {"paused": False, "strategy": strategy, "template": _mark_patch(mark)}
-            kube.merge(APP_PATH, {"spec": spec})
-
-    def is_under_way(self) -> bool:
-        """Return whether Kubernetes is still replacing pods."""
-        with closing(self._open_kube()) as kube:
-            return _is_rolling_out(kube.get(APP_PATH))
-
-    def stop(self) -> None:
-        """Pause the rollout. Replaced pods stay. The call is idempotent."""
-        with closing(self._open_kube()) as kube:
-            if _is_rolling_out(kube.get(APP_PATH)):
-                kube.merge(APP_PATH, {"spec": {"paused": True}})
+            kube.merge(APP_PATH, {"spec": {"strategy": strategy, "template": _mark_patch(mark)}})
 
     def count_replaced_pods(self) -> int:
         """Return the number of pods replaced so far."""
@@ -124,8 +115,7 @@ class RollingRedeployment:
 def restore_deployment(kube: Kube) -> None:
     """Undo a redeployment's changes to the deployment, once its pods are gone. It is idempotent."""
     strategy = {"type": "Recreate", "rollingUpdate": None}
-    spec = {"paused": None, "strategy": strategy, "template": _mark_patch(None)}
-    kube.merge(APP_PATH, {"spec": spec})
+    kube.merge(APP_PATH, {"spec": {"strategy": strategy, "template": _mark_patch(None)}})
 
 
 def _record_redeployment(kube: Kube) -> tuple[str, int]:
@@ -139,21 +129,6 @@ def _record_redeployment(kube: Kube) -> tuple[str, int]:
     redeployments = overlay_fields.get("redeployments", 0) + 1
     overlays.record_applied(kube, json.dumps({**overlay_fields, "redeployments": redeployments}))
     return overlay_fields.get("encryption", "off"), redeployments
-
-
-def _is_rolling_out(deployment: Object) -> bool:
-    """Return whether a redeployment has begun, and is neither complete nor paused."""
-    spec = deployment["spec"]
-    if _mark_of(spec["template"]) is None or spec.get("paused"):
-        return False
-
-    status = deployment.get("status", {})
-    if int(status.get("observedGeneration", 0)) < int(deployment["metadata"]["generation"]):
-        return True  # The status still describes the time before the latest change.
-
-    wanted_pods = int(spec.get("replicas", 1))
-    counters = ("updatedReplicas", "replicas", "availableReplicas")
-    return any(int(status.get(counter, 0)) != wanted_pods for counter in counters)
 
 
 def _gossip_file_on_node(pod: Object) -> str:

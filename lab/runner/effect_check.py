@@ -9,14 +9,14 @@ from typing import Literal
 
 from lab.core.cluster import Cluster
 from lab.core.errors import LabError
-from lab.faults.fault import Action
+from lab.faults.fault import Fault
 from lab.runner.background import in_background
 
 
 class EffectCheck:
     """Repeats a fault's `has_effect` until it passes or the monotonic time `deadline_s` is over."""
 
-    def __init__(self, fault: Action, cluster: Cluster, deadline_s: float) -> None:
+    def __init__(self, fault: Fault, cluster: Cluster, deadline_s: float) -> None:
         self.finished_attempts = 0
         self._fault = fault
         self._cluster = cluster

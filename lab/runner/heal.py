@@ -20,7 +20,7 @@ from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.nodes import CPU_PRIORITY
 from lab.core.polling import poll
 from lab.faults.operator_action import Targets
-from lab.faults.table import ACTIONS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS, SHIPPER_TEST_FAULTS
 
 if TYPE_CHECKING:
     from lab.platform.cluster import ManagedCluster
@@ -154,11 +154,9 @@ def _undo_for(entry: LedgerEntry, targets: Targets) -> _Undo | None:
             is_active=partial(action.is_active, targets, baseline),
         )
 
-    faults_and_remedies = ACTIONS | SHIPPER_TEST_FAULTS  # A remedy is a fix with a planned time.
-    if name in faults_and_remedies:
-        # A fault keeps its name in the field `fault`, a remedy in `remedy`. Each ignores the other.
-        fields = {**entry.record, "fault": name, "remedy": name}
-        fault = faults_and_remedies[name].model_construct(**fields)
+    if fault_class := FAULTS.get(name) or SHIPPER_TEST_FAULTS.get(name):
+        fields = {**entry.record, "fault": name}
+        fault = fault_class.model_construct(**fields)
         return _Undo(
             heal=partial(fault.heal, cluster),
             is_active=partial(fault.is_active, cluster),

@@ -5,8 +5,6 @@
 A fault is *closed* when it leaves the *ledger*, the file from which any process can heal the faults
 of a run that has died. `lab.runner.injector` writes the fault to the ledger first, and decides when
 and in which thread each step runs.
-
-A *remedy*, a fix that is applied at a planned time, takes the same steps. `Action` covers both.
 """
 
 from contextlib import suppress
@@ -17,7 +15,7 @@ from lab.core.cluster import Cluster
 from lab.core.errors import CHECK_MACHINE_ADVICE, Aborted, LabError
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.polling import poll
-from lab.faults.fault import Action, Fault
+from lab.faults.fault import Fault
 from lab.history.recorder import Recorder
 from lab.runner.effect_check import EffectCheck
 from lab.runner.heal import HealFailure, close_ledger_entry, heal_entry, recording_copy
@@ -39,7 +37,7 @@ POLL_INTERVAL_S = 0.05
 class _PlannedHit:
     """Schedules a *hit*: one of the times at which a fault such as `kill-pod` acts on pods."""
 
-    index: int  # in `Action.hit_times_s`
+    index: int  # in `Fault.hit_times_s`
     due_s: float
 
 
@@ -48,7 +46,7 @@ class Injection:
     """Injects and heals one fault. Except for `abandon`, one thread at a time may use it."""
 
     number: int  # the index of the fault in the experiment
-    action: Action
+    fault: Fault
     entry: LedgerEntry
     planned_heal_s: float  # when the run means to heal the fault, on the monotonic clock
     last_event: int  # the cause of the fault's next event
@@ -75,17 +73,13 @@ class Injection:
 
         `entry` is `self.entry`, or the second entry that `abandon` writes.
         """
-        fault = self.action
-        if not isinstance(fault, Fault):  # The agent does not undo a remedy.
-            return
-
         try:
             undo_after_s = entry.heal_by_s - self.cluster.clock.now_s()
-            commands = undo_commands(fault, self.cluster)
+            commands = undo_commands(self.fault, self.cluster)
             self.cluster.nodes.register_undo(entry.id, commands, undo_after_s)
         except LabError as error:
             raise Aborted(
-                f"register the undo commands of {fault.name} with the node agent",
+                f"register the undo commands of {self.fault.name} with the node agent",
                 f"{error.tried}: {error.cause}; nothing was injected",
                 CHECK_MACHINE_ADVICE,
             ) from error
@@ -93,29 +87,29 @@ class Injection:
     def apply(self) -> None:
         """Inject the fault, wait until it is active, and start to check for its effect."""
         self._has_begun = True
-        fields = self.action.history_fields(self.cluster.app_nodes)
-        self._record("open", blast_radius=self.action.blast_radius, **fields)
+        fields = self.fault.history_fields(self.cluster.app_nodes)
+        self._record("open", blast_radius=self.fault.blast_radius, **fields)
 
-        self.action.inject(self.cluster)
+        self.fault.inject(self.cluster)
         self._await_active()
         self._record("injected")
         self._schedule_hits()
 
         deadline_s = min(self.cluster.clock.now_s() + EFFECT_TIMEOUT_S, self.planned_heal_s)
-        self._effect_check = EffectCheck(self.action, self.cluster, deadline_s)
+        self._effect_check = EffectCheck(self.fault, self.cluster, deadline_s)
         self.check_effect()
 
     def _await_active(self) -> None:
         problem = poll(self.cluster.clock, self._why_not_active, ACTIVE_TIMEOUT_S, POLL_INTERVAL_S)
         if problem:
-            what = f"inject {self.action.name} on {self.action.target}"
+            what = f"inject {self.fault.name} on {self.fault.target}"
             cause = f"the fault was applied but is not active: {problem}"
             raise Aborted(what, cause, CHECK_MACHINE_ADVICE)
 
     def _why_not_active(self) -> str | None:
         # An error does not end the wait, because the fault itself may cause it.
         try:
-            is_active = self.action.is_active(self.cluster)
+            is_active = self.fault.is_active(self.cluster)
         except LabError as error:
             return f"the last check failed: {error.tried}: {error.cause}"
         except ValueError as error:  # A busy Docker daemon can lose a program's output.
@@ -123,7 +117,7 @@ class Injection:
         return None if is_active else f"timed out after {ACTIVE_TIMEOUT_S:g} s"
 
     def _schedule_hits(self) -> None:
-        for index, after_s in enumerate(self.action.hit_times_s):
+        for index, after_s in enumerate(self.fault.hit_times_s):
             due_s = self.cluster.clock.now_s() + after_s
             self._planned_hits.append(_PlannedHit(index, due_s))
         if self.is_hit_due:
@@ -132,7 +126,7 @@ class Injection:
     def make_next_hit(self) -> None:
         hit = self._planned_hits.pop(0)
         began_s = self.recorder.now_s()
-        pods = self.action.hit_pods(self.cluster, hit.index)
+        pods = self.fault.hit_pods(self.cluster, hit.index)
         self._record("hit", at_s=began_s, pods=list(pods))
 
     def check_effect(self, wait_s: float = 0.0) -> None:
@@ -183,7 +177,7 @@ class Injection:
     def _measure(self) -> dict[str, Any]:
         """Return fields for the `healed` event: what the fault measured, or why it could not."""
         try:
-            figures = self.action.measure(self.cluster)
+            figures = self.fault.measure(self.cluster)
         except LabError as error:
             return {"problem": error.cause}
         except Exception as error:  # noqa: BLE001  # Nothing may stop the heal.
@@ -202,12 +196,12 @@ class Injection:
         with suppress(Aborted):
             self.register_undo(second_entry)
         with suppress(Exception):
-            self.action.heal(self.cluster)
+            self.fault.heal(self.cluster)
 
     def _record(self, change: str, **details: Any) -> None:
         fields: dict[str, Any] = {
-            "fault": self.action.name,
-            "target": self.action.target,
+            "fault": self.fault.name,
+            "target": self.fault.target,
             "change": change,
             "number": self.number,
             **details,

@@ -21,7 +21,7 @@ from dataclasses import dataclass, field
 from lab.core.cluster import Cluster
 from lab.core.errors import Aborted
 from lab.core.ledger import Ledger, LedgerEntry
-from lab.faults.fault import Action
+from lab.faults.fault import Fault
 from lab.history.recorder import Recorder
 from lab.runner.background import in_background
 from lab.runner.heal import HealFailure, heal_entry, not_healed_error, open_ledger_entry
@@ -78,7 +78,7 @@ class FaultInjector:
 
     # Injecting
 
-    def inject(self, number: int, fault: Action, heal_by_s: float, cause: int) -> None:
+    def inject(self, number: int, fault: Fault, heal_by_s: float, cause: int) -> None:
         """Store the fault's undo, inject the fault, and check that it is active.
 
         Raises:
@@ -95,7 +95,7 @@ class FaultInjector:
     def begin_inject(
         self,
         number: int,
-        fault: Action,
+        fault: Fault,
         heal_by_s: float,
         cause: int,
         when_done: Callable[[], object],
@@ -104,7 +104,7 @@ class FaultInjector:
         # The heal of an earlier fault on the same resource would undo this injection.
         conflicting_changes: list[Future[None]] = []
         for earlier in self._open_faults.values():
-            if earlier.is_heal_queued and earlier.injection.action.resources & fault.resources:
+            if earlier.is_heal_queued and earlier.injection.fault.resources & fault.resources:
                 conflicting_changes += earlier.changes
 
         open_fault = self._open_in_ledger(number, fault, heal_by_s, cause)
@@ -118,7 +118,7 @@ class FaultInjector:
         self._queue_change(open_fault, apply_if_still_open, after=conflicting_changes)
 
     def _open_in_ledger(
-        self, number: int, fault: Action, heal_by_s: float, cause: int
+        self, number: int, fault: Fault, heal_by_s: float, cause: int
     ) -> _FaultQueue:
         self.watchdog.ensure_ready()
 

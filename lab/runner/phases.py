@@ -275,7 +275,7 @@ class Phases:
 
     def _begin_fault_step(self, step: TimelineStep) -> None:
         """Start an injection or a heal in the background, which records the step's end itself."""
-        index = step.action_index
+        index = step.fault_index
         assert index is not None
         event = self.recorder.record("step", step=step.name, state="begin")
         record_end = partial(self.recorder.record, "step", cause=event, step=step.name, state="end")
@@ -283,7 +283,7 @@ class Phases:
         if step.kind == "heal":
             self.injector.begin_heal(index, event, record_end)
         else:
-            fault = self.experiment.actions[index].with_seed(self.experiment.seed + index)
+            fault = self.experiment.faults[index].with_seed(self.experiment.seed + index)
             heal_by_monotonic_s = self._timeline_to_monotonic_s(fault.heal_at_s)
             self.injector.begin_inject(index, fault, heal_by_monotonic_s, event, record_end)
 

@@ -84,8 +84,8 @@ def run_experiment(request: ExperimentRequest, context: RunContext) -> RunOutcom
         # The machine may need other settings than were asked for, such as fewer log shippers.
         if adapted_experiment := world.prepare_machine():
             request = replace(request, experiment=adapted_experiment)
-        for action in request.experiment.actions:
-            action.require_support(world.cluster)
+        for fault in request.experiment.faults:
+            fault.require_support(world.cluster)
         facts = world.facts()
 
         # The folder is created only now, so that a refused run leaves none.

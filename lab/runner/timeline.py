@@ -44,13 +44,13 @@ class TimelineStep:
     at_s: float  # seconds after the steady phase
     kind: StepKind
     name: str  # what the history calls the step, such as "outage" or "pause-broker"
-    action_index: int | None = None  # what to inject or heal, in `Experiment.actions`
+    fault_index: int | None = None  # what to inject or heal, in `Experiment.faults`
     waits_for: tuple[int, ...] = ()  # the faults whose running injections and heals must end first
 
 
 def timeline(experiment: Experiment) -> list[TimelineStep]:
     """Return all steps by time, then by `_ORDER_AT_SAME_TIME`, then by their place in the file."""
-    steps = [*_phase_steps(experiment), *_action_steps(experiment), *_backlog_steps(experiment)]
+    steps = [*_phase_steps(experiment), *_fault_steps(experiment), *_backlog_steps(experiment)]
     return sorted(steps, key=lambda step: (step.at_s, _ORDER_AT_SAME_TIME.index(step.kind)))
 
 
@@ -72,14 +72,11 @@ def _phase_steps(experiment: Experiment) -> list[TimelineStep]:
     return steps
 
 
-def _action_steps(experiment: Experiment) -> list[TimelineStep]:
-    """Return the steps of the faults, and of the *remedies*: fixes that apply at a fixed time."""
-    heal_names = ["release"] * len(experiment.faults) + ["remedy-over"] * len(experiment.remedies)
-
+def _fault_steps(experiment: Experiment) -> list[TimelineStep]:
     steps = []
-    for index, action in enumerate(experiment.actions):
-        steps.append(TimelineStep(action.inject_at_s, "inject", action.name, action_index=index))
-        steps.append(TimelineStep(action.heal_at_s, "heal", heal_names[index], action_index=index))
+    for index, fault in enumerate(experiment.faults):
+        steps.append(TimelineStep(fault.inject_at_s, "inject", fault.name, fault_index=index))
+        steps.append(TimelineStep(fault.heal_at_s, "heal", "release", fault_index=index))
     return steps
 
 
@@ -112,8 +109,8 @@ def next_step(
     if not any(is_changing(number) for number in first.waits_for):
         return first
 
-    injections_and_heals = [step for step in steps if step.action_index is not None]
-    unblocked = [step for step in injections_and_heals if step.action_index not in first.waits_for]
+    injections_and_heals = [step for step in steps if step.fault_index is not None]
+    unblocked = [step for step in injections_and_heals if step.fault_index not in first.waits_for]
     # Steps that are due at the same time keep their order.
     if unblocked and unblocked[0].at_s > first.at_s:
         return unblocked[0]

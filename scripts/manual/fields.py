@@ -1,7 +1,7 @@
 """Generates the reference of an experiment's fields.
 
-The page begins with the fields of the experiment itself. Each fault, remedy and action then has a
-section with its class's docstring and its own fields. The page ends with the fields of a limit, and
+The page begins with the fields of the experiment itself. Each fault and action then has a section
+with its class's docstring and its own fields. The page ends with the fields of a limit, and
 the series that a limit can name.
 """
 
@@ -11,17 +11,10 @@ from collections.abc import Iterable, Iterator
 from lab.core.formatting import unwrap
 from lab.core.series import SERIES, split_statistic
 from lab.core.series_types import Need, SeriesDefinition
-from lab.experiments.fields import (
-    FieldDoc,
-    action_fields,
-    all_fields,
-    fault_fields,
-    limit_fields,
-    remedy_fields,
-)
+from lab.experiments.fields import FieldDoc, action_fields, all_fields, fault_fields, limit_fields
 from lab.experiments.limits import Limit
 from lab.faults.operator_action import TIMING_FIELDS
-from lab.faults.table import FAULTS, OPERATOR_ACTIONS, REMEDIES
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 from scripts.manual.markdown import markdown_table
 
 UNIT_EXAMPLES = re.compile(r", or a (?:time|share|size) such as [^,]+")
@@ -36,7 +29,6 @@ def render() -> str:
     blocks = [
         _field_table(all_fields()),
         *_fault_blocks(),
-        *_remedy_blocks(),
         *_action_blocks(),
         *_limit_blocks(),
     ]
@@ -58,13 +50,6 @@ def _fault_blocks() -> Iterator[str]:
         settings = [field for field in settings if field not in times]
         if settings:
             yield _field_table(settings)
-
-
-def _remedy_blocks() -> Iterator[str]:
-    for name, model in REMEDIES.items():
-        yield f"## `remedy: {name}`"
-        yield unwrap(model.__doc__)
-        yield _field_table(field for field in remedy_fields() if field.path != "remedies.N.remedy")
 
 
 def _action_blocks() -> Iterator[str]:

@@ -8,8 +8,8 @@ from lab.adapters.clock import SystemClock
 from lab.clusters.kind.cluster import open_main
 from lab.core.ledger import Ledger
 from lab.core.paths import FAULT_LEDGER_FILE
-from lab.faults.fault import Action
-from lab.faults.table import ACTIONS, REMEDIES
+from lab.faults.fault import Fault
+from lab.faults.table import FAULTS
 from lab.history.history import HistoryWriter
 from lab.history.recorder import Recorder
 from lab.runner.injector import FaultInjector
@@ -19,11 +19,9 @@ from lab.runner.watchdog_client import KIND_WATCHDOG, Watchdog
 LONG_S = 600.0
 
 
-def action_of(name: str, settings: dict[str, object]) -> Action:
-    """Parse a fault or a remedy, as an experiment file would give it."""
-    return ACTIONS[name].model_validate(
-        {"remedy" if name in REMEDIES else "fault": name, **settings}
-    )
+def fault_of(name: str, settings: dict[str, object]) -> Fault:
+    """Parse a fault, as an experiment file would give it."""
+    return FAULTS[name].model_validate({"fault": name, **settings})
 
 
 def main() -> None:
@@ -35,7 +33,7 @@ def main() -> None:
     injector = FaultInjector(folder.name, open_main(), Ledger(FAULT_LEDGER_FILE), recorder, guard)
     injector.inject(
         0,
-        action_of(name, settings),
+        fault_of(name, settings),
         clock.now_s() + LONG_S,
         recorder.record("step", step=name, state="begin"),
     )

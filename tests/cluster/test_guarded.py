@@ -1,4 +1,4 @@
-"""These tests run a platform with four remedies: gossip encryption, Vault's integrated storage, rsyslog, and a user's component.
+"""These tests run a platform with four fixes: gossip encryption, Vault's integrated storage, rsyslog, and a user's component.
 
 The key is in a file of its own, used by every agent, and in nothing that a real run shows, writes or starts. Vault asks Consul for nothing.
 """
@@ -6,6 +6,7 @@ The key is in a file of its own, used by every agent, and in nothing that a real
 import json
 import stat
 from collections.abc import Callable
+from contextlib import closing
 from pathlib import Path
 
 import pytest
@@ -24,6 +25,7 @@ from lab.core.errors import LabError, Unavailable
 from lab.experiments.vault import ACTIVE_STATUS, INSTANCE_COUNTS
 from lab.platform import overlays
 from lab.platform.gossip_key import KEYS_DIR
+from lab.platform.kube_status import is_pod_ready
 from tests.cluster.command import build_plain_logger, verdict
 from tests.cluster.watched import WatchedRun, watched
 
@@ -39,8 +41,8 @@ SHORT = (
     "recovery_s=10",
     "metastable_after_s=5",
 )
-REMEDIES = ("consul.encryption=on", "vault.storage=raft", "workload.shipper=rsyslog")
-REMEDIES += ("rest_of_pool.members=0",)  # The stand-in has no key.
+FIXES = ("consul.encryption=on", "vault.storage=raft", "workload.shipper=rsyslog")
+FIXES += ("rest_of_pool.members=0",)  # The stand-in has no key.
 SERVERS = ("pkill", "-f", "^consul agent .*server[.]hcl")
 COMPONENT = """apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
@@ -54,7 +56,7 @@ REDEPLOYED_WITHIN_S = 90.0
 
 @pytest.fixture(scope="module")
 def guarded(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) -> WatchedRun:
-    """Run a short baseline with the remedies."""
+    """Run a short baseline with the fixes."""
     up()
     mine = tmp_path_factory.mktemp("mine")
     (mine / "kustomization.yaml").write_text(COMPONENT, encoding="utf-8")
@@ -62,7 +64,7 @@ def guarded(tmp_path_factory: pytest.TempPathFactory, up: Callable[[], None]) ->
         "baseline",
         tmp_path_factory.mktemp("guarded") / "run",
         *SHORT,
-        *REMEDIES,
+        *FIXES,
         f"components=[{mine}]",
     )
 
@@ -162,6 +164,13 @@ def test_vault_with_integrated_storage_does_not_need_consul(guarded: WatchedRun)
         assert cluster.nodes.run(cluster.core, thaw).code == 0
 
 
+def _is_rolled_out(pods: int) -> bool:
+    with closing(Kube()) as kube:
+        app_pods = kube.pods(label_selector("app"))
+    are_ready = [is_pod_ready(pod) for pod in app_pods] == [True] * pods
+    return are_ready and open_main().redeployment().count_replaced_pods() == pods
+
+
 def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None:
     """This test must run last, because the cluster is recreated after it. It rotates the key of three servers and two agents."""
     cluster, clock = open_main(), SystemClock()
@@ -169,7 +178,7 @@ def test_the_gossip_key_can_be_rotated_during_a_run(guarded: WatchedRun) -> None
     replacing = cluster.redeployment()
     replacing.begin("here", "new", 1.0, verify=True)
     give_up_s = clock.now_s() + REDEPLOYED_WITHIN_S
-    while replacing.is_under_way() or _alive() != 2 + 3:
+    while not _is_rolled_out(pods=2) or _alive() != 2 + 3:
         assert clock.now_s() < give_up_s, (replacing.count_replaced_pods(), _alive())
         clock.sleep(0.5)
     assert replacing.count_replaced_pods() == 2

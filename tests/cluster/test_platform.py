@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 from lab.adapters.clock import SystemClock
-from lab.adapters.kube import DEPLOYMENTS, label_selector
 from lab.adapters.kube import PODS as POD_PATH
+from lab.adapters.kube import label_selector
 from lab.adapters.vault import VaultClient
 from lab.backends.kind import prepare
 from lab.clusters.kind.cluster import open_main
@@ -23,7 +23,7 @@ from lab.core.ledger import Ledger
 from lab.core.nodes import KUBELET, PODS_SLICE
 from lab.experiments.load import load_experiment
 from lab.experiments.vault import DEFAULT_STORAGE, INSTANCE_COUNTS
-from lab.faults.table import ACTIONS
+from lab.faults.table import FAULTS
 from lab.platform import overlays
 from lab.platform.kube_status import is_pod_ready
 from lab.platform.weights import cpu_weights
@@ -37,7 +37,7 @@ from tests.cluster.command import (
     status,
     wait_for,
 )
-from tests.cluster.inject_fault import action_of
+from tests.cluster.inject_fault import fault_of
 from tests.support.fakes import FakeProgress
 
 pytestmark = pytest.mark.cluster
@@ -46,7 +46,6 @@ PODS = 5
 """Each app node gets one pod."""
 SETTINGS: dict[str, dict[str, object]] = {
     "churn-pods": {"pods_low": 2, "pods_high": PODS, "half_period_s": 5},
-    "redeploy-agents": {"key": "unchanged"},
 }
 """These faults are not tested with their defaults."""
 TESTED_IN_A_RUN = ("stop-broker", "stop-node", "kill-consul-leader", "kill-pod", "slow-network")
@@ -63,10 +62,7 @@ def platform(up):
 
 @pytest.fixture(autouse=True)
 def recovered(platform):
-    """Wait until the platform has recovered from the previous test. A redeployment that was stopped halfway needs a reset."""
-    with contextlib.closing(open_main().kube()) as kube:
-        if kube.get(f"{DEPLOYMENTS}/app")["spec"].get("paused"):
-            _reset_platform()
+    """Wait until the platform has recovered from the previous test."""
     with contextlib.closing(open_main().kube()) as kube:
         wait_for(
             lambda: [is_pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS
@@ -152,7 +148,7 @@ def test_a_workload_keeps_its_service_when_its_pod_is_replaced() -> None:
 
 @pytest.mark.long
 def test_no_service_is_missing_during_a_rolling_update() -> None:
-    cluster, update = open_main(), action_of("rolling-update", {"pause_s": 60})
+    cluster, update = open_main(), fault_of("rolling-update", {"pause_s": 60})
     consul, names = cluster.consul(), [f"workload-{letter}" for letter in ascii_lowercase[:PODS]]
     wait_for(lambda: all(consul.healthy_instances(name) for name in names))
     seen = [[consul.healthy_instances(name) for name in names]]
@@ -178,7 +174,7 @@ def test_vault_instances_that_were_killed_come_back_sealed_and_up_unseals_them(u
     wait_for(lambda: sorted(_vault_health_codes()) == [200, 429])
 
 
-@pytest.mark.parametrize("name", [name for name in ACTIONS if name not in TESTED_IN_A_RUN])
+@pytest.mark.parametrize("name", [name for name in FAULTS if name not in TESTED_IN_A_RUN])
 @pytest.mark.parametrize(
     "is_timed",
     [
@@ -190,7 +186,7 @@ def test_a_fault_has_an_effect_and_is_healed_when_its_runner_is_killed(
     name: str, is_timed: bool, tmp_path: Path
 ) -> None:
     settings = SETTINGS.get(name, {})
-    cluster, fault = open_main(), action_of(name, settings)
+    cluster, fault = open_main(), fault_of(name, settings)
     assert not fault.is_active(cluster)
     argv = [
         sys.executable,

@@ -228,15 +228,15 @@ def _experiment_lines(experiment: Experiment, app_nodes: int) -> Iterator[str]:
     yield f"  load      {experiment.name}: {pods}, {load}; app nodes may become NotReady"
 
     size = ClusterSize(app_nodes, workload.pods, workload.agents_per_pod)
-    for action in experiment.actions:
-        if action.is_single_act:
+    for fault in experiment.faults:
+        if fault.is_single_act:
             duration = "once"
         else:
-            duration_s = action.heal_at_s - action.inject_at_s
+            duration_s = fault.heal_at_s - fault.inject_at_s
             duration = f"for {duration_s:g} s, at most {WATCHDOG_GRACE_S:g} s longer"
-        yield f"  fault     {action.name} {duration}: {action.blast_radius_on(size)}"
+        yield f"  fault     {fault.name} {duration}: {fault.blast_radius_on(size)}"
 
-        amounts = action.describe_amounts()
+        amounts = fault.describe_amounts()
         if amounts:
             yield f"            with {amounts}"
 

@@ -28,7 +28,6 @@ from lab.sizing.measure import CpuUse
 
 STEADY_PHASE_ONLY = (
     "faults=[]",
-    "remedies=[]",
     "limits=[]",
     "expected={verdict: held}",
     "outage_s=0",

@@ -24,7 +24,7 @@ from lab.core.nodes import Nodes
 from lab.experiments.experiment import Experiment
 from lab.experiments.hypothesis import limit_plan_lines
 from lab.experiments.runbook import describe_trigger
-from lab.faults.fault import Action, Fault
+from lab.faults.fault import Fault
 from lab.faults.reach import ClusterSize
 from lab.live.console import LabConsole
 from lab.platform import components, overlays
@@ -253,37 +253,36 @@ def _step_lines(
         yield _load_command_line(experiment, cluster, "flood", experiment.flood_s)
     elif step.kind in get_args(BacklogStep):
         yield f"{when} {_describe_backlog_step(experiment, step.name)}"
-    elif step.action_index is not None:
-        action = experiment.actions[step.action_index]
+    elif step.fault_index is not None:
+        fault = experiment.faults[step.fault_index]
         if step.kind == "inject":
-            yield from _injection_lines(when, action, experiment, cluster)
+            yield from _injection_lines(when, fault, experiment, cluster)
         else:
-            yield _undo_line(f"{when} heal {action.name}", action)
+            yield _undo_line(f"{when} heal {fault.name}", fault)
 
 
 def _injection_lines(
-    when: str, action: Action, experiment: Experiment, cluster: PlatformCluster
+    when: str, fault: Fault, experiment: Experiment, cluster: PlatformCluster
 ) -> Iterator[str]:
-    """Yield what a fault or remedy affects, and how the node agent undoes a fault."""
+    """Yield what a fault affects, and how the node agent undoes it."""
     workload = experiment.workload
     size = ClusterSize(len(cluster.app_nodes), workload.pods, workload.agents_per_pod)
-    injected = f"{action.name} once" if action.is_single_act else action.name
-    yield f"{when} inject {injected}, which affects at most {action.blast_radius_on(size)}"
+    injected = f"{fault.name} once" if fault.is_single_act else fault.name
+    yield f"{when} inject {injected}, which affects at most {fault.blast_radius_on(size)}"
 
-    amounts = action.describe_amounts()
+    amounts = fault.describe_amounts()
     if amounts:
         yield f"    with {amounts}"
 
-    if isinstance(action, Fault):
-        deadline_s = experiment.steady_s + action.heal_at_s + WATCHDOG_GRACE_S
-        yield _undo_line(f"    undone by the node agent at {deadline_s:g} s at the latest", action)
-        for command in undo_commands(action, cluster):
-            yield _Detail(f"    {json.dumps(command)}")
+    deadline_s = experiment.steady_s + fault.heal_at_s + WATCHDOG_GRACE_S
+    yield _undo_line(f"    undone by the node agent at {deadline_s:g} s at the latest", fault)
+    for command in undo_commands(fault, cluster):
+        yield _Detail(f"    {json.dumps(command)}")
 
 
-def _undo_line(line: str, action: Action) -> str:
-    """Make the line a detail if the action acts once, because its heal repairs nothing."""
-    return _Detail(line) if action.is_single_act else line
+def _undo_line(line: str, fault: Fault) -> str:
+    """Make the line a detail if the fault acts once, because its heal repairs nothing."""
+    return _Detail(line) if fault.is_single_act else line
 
 
 def _describe_backlog_step(experiment: Experiment, state: str) -> str:

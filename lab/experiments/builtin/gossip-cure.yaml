@@ -8,9 +8,9 @@ seed: 20190115
 
 # This is like gossip-poison, but with half of the agents, so that the redeployment can finish within the run.
 # Control arms:
-#   --set remedies=[]                                  no remedy
-#   --set remedies.0.key=unchanged                     redeployment without a new key
-#   --set remedies.0.verify=false                      old agents without the key can still take part
+#   --set runbook=[]                                   no redeployment
+#   --set runbook.0.key=unchanged                      redeployment without a new key
+#   --set runbook.0.verify=false                       old agents without the key can still take part
 #   --set consul.encryption=same-key-everywhere        the new key is the same as the old one
 steady_s: 20
 outage_s: 45
@@ -40,10 +40,9 @@ faults:
     share: 0.5
     every_s: 15
 
-remedies:
-  - remedy: redeploy-agents
-    inject_at_s: 60     # Dead members begin to return 30 s after the last kill.
-    heal_at_s: 225
+runbook:
+  - action: new-gossip-key
+    wait_s: 60          # Dead members begin to return 30 s after the last kill.
     key: new
     share_at_once: 0.5
 

@@ -13,7 +13,7 @@ from lab.checkers.links.link_numbers import CONSUL_LINK, NODE_LOSS_LINK, STARVAT
 from lab.checkers.result import LinkResult
 from lab.core.formatting import format_minutes_seconds, phase_label, short_node
 from lab.experiments.links import METASTABLE_LINK
-from lab.faults.table import ACTIONS
+from lab.faults.table import FAULTS
 from lab.history.history import History
 from lab.report.run.state import RunState
 
@@ -157,7 +157,7 @@ def _active_faults(state: RunState) -> list[dict[str, str | None]]:
         if fault.change == "healed":
             continue
 
-        title = ACTIONS[fault.name].title if fault.name in ACTIONS else fault.name
+        title = FAULTS[fault.name].title if fault.name in FAULTS else fault.name
         left = None
         if fault.heal_at_s is not None:
             left = format_minutes_seconds(fault.heal_at_s - state.at_s)

@@ -18,7 +18,7 @@ from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import number, offset, short_node
 from lab.experiments.links import METASTABLE_LINK
-from lab.faults.table import ACTIONS
+from lab.faults.table import FAULTS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
 
@@ -216,7 +216,7 @@ def _fault_shades(history: History, run_end_s: float) -> Iterator[_Shade]:
         if "injected" not in fault.changes:
             continue
 
-        fault_class = ACTIONS.get(fault.name)  # Another version may have other faults.
+        fault_class = FAULTS.get(fault.name)  # Another version may have other faults.
         label = fault_class.title if fault_class else fault.name
         if fault_class and fault_class.acts_once:
             # A kill is a moment, so it is drawn as one second.

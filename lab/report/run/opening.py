@@ -14,7 +14,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.faults.effects import Effect
-from lab.faults.table import ACTIONS
+from lab.faults.table import FAULTS
 from lab.history.faults import InjectedFault
 from lab.history.history import Event, History
 
@@ -71,8 +71,8 @@ def _describe_first_fault(history: History, early_s: float) -> str:
         return "With no other fault," if history.faults else "Without an injected fault,"
     if early_s > 0:
         return f"Starting {early_s:.0f} s before the fault {fault.name},"
-    if fault.name in ACTIONS and ACTIONS[fault.name].agents_lost:
-        return f"{ACTIONS[fault.name].agents_lost}, and"
+    if fault.name in FAULTS and FAULTS[fault.name].agents_lost:
+        return f"{FAULTS[fault.name].agents_lost}, and"
     return f"With the fault {fault.name},"
 
 

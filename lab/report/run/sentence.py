@@ -32,7 +32,7 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import format_links, join_with_and, number, offset, pluralize
 from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
 from lab.faults.effects import Effect
-from lab.faults.table import ACTIONS
+from lab.faults.table import FAULTS
 from lab.history.history import History
 from lab.history.pod_changes import (
     PodChange,
@@ -164,10 +164,10 @@ def _describe_measured_faults(history: History) -> str:
     """Return a sentence for each fault that has measured what it did."""
     text = ""
     for fault in history.faults:
-        if fault.measured and fault.name in ACTIONS:
+        if fault.measured and fault.name in FAULTS:
             # Another version of the lab may have other figures.
             with suppress(LookupError, TypeError, ValueError):
-                text += f"{ACTIONS[fault.name].describe_measured(fault.measured)} "
+                text += f"{FAULTS[fault.name].describe_measured(fault.measured)} "
     return text
 
 

@@ -395,15 +395,14 @@ class RunTracker:
         return f"fault {name} on {target}: {change}"
 
     def _next_heal_at_s(self, name: str) -> float | None:
-        """Return when the next fault or remedy of this name is due to be healed."""
-        experiment = self.state.experiment
+        """Return when the next fault of this name is due to be healed."""
         planned = []
-        for act in [*experiment.get("faults", ()), *experiment.get("remedies", ())]:
-            is_timed = _has_time(act, "inject_at_s") and _has_time(act, "heal_at_s")
-            if is_timed and name in (act.get("fault"), act.get("remedy")):
-                planned.append(act)
+        for fault in self.state.experiment.get("faults", ()):
+            is_timed = _has_time(fault, "inject_at_s") and _has_time(fault, "heal_at_s")
+            if is_timed and fault.get("fault") == name:
+                planned.append(fault)
         # Faults of one name open in order of injection.
-        planned.sort(key=lambda act: act["inject_at_s"])
+        planned.sort(key=lambda fault: fault["inject_at_s"])
         upcoming = planned[self._times_opened[name] :]
 
         phases, _ = self.state.phase_schedule()

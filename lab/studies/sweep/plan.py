@@ -201,7 +201,7 @@ def _parse_varied_field(text: str, used_fields: set[Location]) -> list[str]:
 def _parse_arm(text: str) -> Variant:
     """Turn `NAME: FIELD=VALUE ...` into a variant that has no varied field yet."""
     tried = f"use --arm '{redact_argument(text)}'"
-    example = "--arm 'no key: remedies.0.key=unchanged'"
+    example = "--arm 'no key: runbook.0.key=unchanged'"
 
     name, _, settings_text = text.partition(":")
     if not name.strip() or "=" in name:

@@ -260,7 +260,7 @@ def test_run_times_come_from_phases_or_fall_back_to_other_events() -> None:
         .add(12, "phase", phase="steady", state="end")
     )
     assert RunTimes.from_history(
-        short.add(20, "fault", fault="redeploy-agents", change="healed").history()
+        short.add(20, "action", action="new-gossip-key", change="ended").history()
     ) == RunTimes(0, 4, 12, None, None, 20)
 
 

@@ -253,8 +253,8 @@ HARMLESS = {
     "deploys that were not tried": lambda s: no_deploys(
         s, (100, 120), "this lab has no credentials for Vault"
     ),
-    "a remedy alone": lambda s: s.add(
-        FLOOD, "fault", fault="redeploy-agents", target="agents", change="open"
+    "an action alone": lambda s: s.add(
+        FLOOD, "action", action="new-gossip-key", change="started", number=1
     ),
 }
 

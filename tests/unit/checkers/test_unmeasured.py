@@ -13,7 +13,7 @@ from lab.checkers.links.table import LINKS
 from lab.core.paths import project
 from lab.core.reasons import ReasonCode, reason_fields
 from lab.core.series import SERIES
-from lab.faults.table import ACTIONS, OPERATOR_ACTIONS
+from lab.faults.table import FAULTS, OPERATOR_ACTIONS
 from lab.history.history import Event
 from tests.support.histories import baseline, cascade
 from tests.support.recordings import recorded, renumbered, with_experiment
@@ -113,7 +113,7 @@ def test_crashes_of_checks_rule_out_a_pass_but_excuse_no_failure(story, answer, 
 
 
 def test_the_checkers_know_no_fault_by_name_and_read_no_raw_experiment():
-    names = "|".join(map(re.escape, [*ACTIONS, *OPERATOR_ACTIONS]))
+    names = "|".join(map(re.escape, [*FAULTS, *OPERATOR_ACTIONS]))
     pattern = re.compile(
         rf"\b({names})\b|\[\"experiment\"\]|lab\.faults\.(?!effects|table|operator_action|fault\b)"
     )

@@ -77,7 +77,7 @@ def test_a_dry_run_names_the_overlays_images_and_creates_no_key(
     )
     assert "image cascade-lab/workload:1: part of the lab's node images" in lines
     assert [line for line in lines if '"newTag": "1.2.3"' in line]
-    assert [line for line in lines if "inject redeploy-agents" in line]
+    assert [line for line in lines if "60 s after the steady phase: new-gossip-key" in line]
     assert not [line for line in lines if "probe kafka" in line]
     assert not (tmp_path / "secrets").exists()
 

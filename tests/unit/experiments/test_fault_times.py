@@ -27,7 +27,7 @@ def test_a_fault_that_acts_once_can_be_repeated_without_a_heal(kind):
         f"faults=[{{fault: {kind}, inject_at_s: 60}}, {{fault: {kind}}}, {{fault: {kind}, inject_at_s: 30}}]"
     )
     steps = [
-        (step.at_s, step.kind) for step in timeline(experiment) if step.action_index is not None
+        (step.at_s, step.kind) for step in timeline(experiment) if step.fault_index is not None
     ]
     assert steps == [
         (0, "inject"),

@@ -217,17 +217,10 @@ def test_fields_can_be_set_from_the_command_line() -> None:
             "faults.2.inject_at_s=50",
             "must not be before the heal of the partition-broker before it (60)",
         ),
-        (
-            "gossip-cure",
-            "remedies.0.heal_at_s=999",
-            "remedies.0.heal_at_s (999) must not be after the end of the recovery phase",
-        ),
-        (
-            "gossip-cure",
-            "remedies.0.remedy=redeploy-agnts",
-            "remedies.0.remedy is redeploy-agnts; allowed: redeploy-agents",
-        ),
-        ("gossip-cure", "remedies.0.kay=new", "remedies.0.kay: unknown field, did you mean key?"),
+        ("gossip-cure", "runbook.0.kay=new", "runbook.0.kay: unknown field, did you mean key?"),
+        ("gossip-cure", "remedies=[]", "remedies is replaced by runbook"),
+        ("gossip-cure", "remedies.0.key=unchanged", "remedies is replaced by runbook"),
+        ("shared-gossip", "runbook=[{action: new-gossip-key}]", "needs neighbour.pool own"),
         (
             "gossip-poison",
             "workload.flood_lines_per_s=10",
@@ -241,7 +234,7 @@ def test_fields_can_be_set_from_the_command_line() -> None:
         (
             "shared-gossip",
             "consul.encryption=on",
-            "neighbour.pool (shared) needs consul.encryption off and no remedies",
+            "neighbour.pool (shared) needs consul.encryption off",
         ),
         (
             "shared-gossip",

@@ -26,14 +26,12 @@ from lab.experiments.overrides import overridden_by
         ("cascade", ["faults.0.heal_at_s=100"], [100]),
         ("partition", ["outage_s=120"], [8, 60, 120]),
         ("shared-runtime", ["outage_s=100"], [100, 100]),
-        ("gossip-cure", ["recovery_s=100"], [35, 145]),
-        ("gossip-cure", ["outage_s=55"], [35, 235]),
     ],
 )
-def test_an_action_that_ends_with_a_phase_follows_it(
+def test_a_fault_that_ends_with_a_phase_follows_it(
     name: str, overrides: list[str], heals_at_s: list[float]
 ) -> None:
-    assert [action.heal_at_s for action in load_experiment(name, overrides).actions] == heals_at_s
+    assert [fault.heal_at_s for fault in load_experiment(name, overrides).faults] == heals_at_s
 
 
 def test_a_files_limit_that_starts_when_the_outage_ends_follows_it(tmp_path: Path) -> None:

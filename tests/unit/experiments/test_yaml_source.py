@@ -58,7 +58,7 @@ SAVED: dict[str, Callable[[str], bytes]] = {
         .encode()
     ),
     "an empty list": lambda text: (
-        f"{text}\nremedies:\n  # - remedy: redeploy-agents\nconsul:\n".encode()
+        f"{text}\nrunbook:\n  # - action: new-gossip-key\nconsul:\n".encode()
     ),
     "copied with its code fence": lambda text: f"```yaml\n{text}```\n".encode(),
     "JSON": lambda text: as_json(text).encode(),

@@ -27,14 +27,6 @@ def test_faults_of_one_name_have_their_heals_in_the_order_of_their_injection() -
     assert [one.heal_at_s for one in snapshot_of(second, 60).faults.values()] == [45, 65]
 
 
-def test_a_remedy_has_its_planned_end_too() -> None:
-    remedy = {"remedy": "redeploy-agents", "inject_at_s": 10, "heal_at_s": 20}
-    run = event(0, "run", experiment={**CASCADE, "remedies": [remedy]})
-    opened = event(50, "fault", fault="redeploy-agents", target="agents", change="open")
-    story = [run, phase(0, "steady"), phase(40, "outage"), opened]
-    assert [one.heal_at_s for one in snapshot_of(story, 55).faults.values()] == [60]
-
-
 def test_a_closed_fault_is_no_longer_open() -> None:
     assert (
         snapshot_of([*STORY, fault(102, "healed")], 102).faults["pause-broker", "broker"].change

@@ -21,7 +21,7 @@ from lab.platform.overlays import Overlay
         ([], Overlay(), ""),
         (["consul.version=1.22.3"], Overlay("1.22.3"), "unlimited-connections"),
         (
-            ["remedies=[{remedy: redeploy-agents, heal_at_s: 60}]"],
+            ["runbook=[{action: new-gossip-key}]"],
             Overlay(encryption="off"),
             "gossip-encryption",
         ),

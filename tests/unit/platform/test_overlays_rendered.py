@@ -174,7 +174,7 @@ def test_slow_gossip_changes_only_the_timers_of_servers_and_agents(more: dict) -
     ("component", "changed"),
     [("sidecar-limit", ("logger", "resources")), ("agent-gc", ("consul", "env"))],
 )
-def test_a_remedy_changes_one_field_of_one_container(more, component, changed):
+def test_a_fix_changes_one_field_of_one_container(more, component, changed):
     objects, usual = (
         render(
             Overlay(

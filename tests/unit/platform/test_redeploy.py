@@ -1,4 +1,4 @@
-"""Tests the rolling redeployment: servers restart first, pods follow a share at a time, and stopping it keeps the replaced pods."""
+"""Tests the rolling redeployment: servers restart first, and pods follow a share at a time."""
 
 import hashlib
 import json
@@ -8,14 +8,21 @@ import pytest
 
 from lab.adapters.kube import PODS, REDEPLOYED_ANNOTATION
 from lab.core.errors import LabError
-from lab.faults.redeploy_agents import RedeployAgents
+from lab.faults.new_gossip_key import NewGossipKey
+from lab.faults.operator_action import Targets
 from lab.platform import overlays
 from lab.platform.gossip_key import gossip_key
 from lab.platform.redeploy import APP_PATH, restore_deployment
 from lab.platform.reset import reset_platform
 from tests.support.fakes import FakeProgress, silent
 
-REDEPLOY = RedeployAgents(remedy="redeploy-agents")
+BASELINE = {"mark": "1"}
+
+
+def redeploy(cluster, **settings):
+    action = NewGossipKey(action="new-gossip-key", **settings)
+    action.apply(Targets(cluster), BASELINE)
+    return action
 
 
 @pytest.fixture(autouse=True)
@@ -57,7 +64,7 @@ def test_the_key_depends_on_the_initial_encryption_and_the_next_run_reapplies_it
         gossip_key(number).get_secret_value(),
     )
     overlays.record_applied(kube, arm.annotation)
-    RedeployAgents(remedy="redeploy-agents", verify=verify).inject(cluster)
+    redeploy(cluster, verify=verify)
     assert (
         kube.secrets["gossip"]["encrypt"],
         kube.secrets["gossip"]["encrypt_verify_incoming"],
@@ -69,23 +76,27 @@ def test_the_key_depends_on_the_initial_encryption_and_the_next_run_reapplies_it
 def test_a_second_redeployment_has_a_key_of_its_own(cluster, kube):
     keys = set()
     for _ in range(2):
-        REDEPLOY.inject(cluster)
+        redeploy(cluster)
         keys.add(kube.secrets["gossip"]["encrypt"])
         restore_deployment(kube)
     assert len(keys - {gossip_key(1).get_secret_value()}) == 2
 
 
 @pytest.mark.parametrize("key", ["new", "unchanged"])
-def test_the_servers_restart_once_and_the_pods_follow_a_share_at_a_time(
-    cluster, kube, restarts, key
-):
+def test_the_servers_restart_once(cluster, kube, restarts, key):
     for _ in range(2):
-        RedeployAgents(remedy="redeploy-agents", key=key).inject(cluster)
+        redeploy(cluster, key=key)
     assert (restarts, bool(kube.secrets)) == ([(["core"], "consul", signal.SIGTERM)], key == "new")
-    assert kube.get(APP_PATH)["spec"]["strategy"]["rollingUpdate"] == {
-        "maxUnavailable": "25%",
-        "maxSurge": 0,
-    }
+
+
+@pytest.mark.parametrize(
+    ("share", "pods", "down"), [(0.004, 10, 1), (0.004, 1000, 4), (0.29, 100, 29), (1.0, 10, 10)]
+)
+def test_the_share_of_pods_is_replaced_at_once_and_at_least_one(cluster, kube, share, pods, down):
+    kube.merge(APP_PATH, {"spec": {"replicas": pods}})
+    redeploy(cluster, share_at_once=share)
+    limits = kube.get(APP_PATH)["spec"]["strategy"]["rollingUpdate"]
+    assert limits == {"maxUnavailable": down, "maxSurge": 0}
 
 
 @pytest.mark.parametrize(
@@ -101,40 +112,23 @@ def test_nothing_is_replaced_unless_the_servers_have_the_key(
 ):
     setattr(cluster.agent, order, answer)
     with pytest.raises(LabError, match=cause):
-        REDEPLOY.inject(cluster)
-    assert (restarts, REDEPLOY.is_active(cluster)) == ([], False)
+        redeploy(cluster)
+    assert restarts == []
+    assert REDEPLOYED_ANNOTATION not in str(cluster.api.get(APP_PATH))
 
 
-@pytest.mark.parametrize(("new", "active"), [(0, True), (5, True), (20, False)])
-def test_a_rollout_lasts_until_all_pods_are_new_or_it_is_stopped_and_can_be_undone(
-    cluster, kube, new, active
-):
+def test_the_action_is_effective_only_once_a_pod_is_replaced_and_a_reset_undoes_it(cluster, kube):
     before = kube.get(APP_PATH)["spec"]
-    REDEPLOY.heal(cluster)
-    assert kube.get(APP_PATH)["spec"] == before
-    REDEPLOY.inject(cluster)
-    kube.merge(
-        APP_PATH,
-        {
-            "status": {
-                "observedGeneration": 2,
-                "replicas": 20,
-                "updatedReplicas": new,
-                "availableReplicas": 20,
-            }
-        },
-    )
+    action = redeploy(cluster)
+
     marked = {"annotations": {REDEPLOYED_ANNOTATION: "1"}}
     kube.sets["app"] += [
         {"annotations": {REDEPLOYED_ANNOTATION: "0"}},
         {**marked, "deletionTimestamp": "soon"},
-        *[marked] * new,
     ]
-    assert (REDEPLOY.is_active(cluster), cluster.redeployment().count_replaced_pods()) == (
-        active,
-        new,
-    )
-    REDEPLOY.heal(cluster)
-    assert (REDEPLOY.is_active(cluster), kube.get(APP_PATH)["spec"]["paused"]) == (False, active)
+    assert action.prove_effect(Targets(cluster), BASELINE) is None
+    kube.sets["app"] += [marked]
+    assert "restarted with a new key" in action.prove_effect(Targets(cluster), BASELINE)
+
     reset_platform(cluster, kube, FakeProgress(), 1, overlays.Overlay())
     assert kube.get(APP_PATH)["spec"] == before

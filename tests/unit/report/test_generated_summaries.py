@@ -327,7 +327,7 @@ def test_a_new_pod_that_the_heal_takes_back_is_no_replacement():
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("kind", "name"),
-    [("fault", "churn-pods"), ("fault", "redeploy-agents"), ("action", "scale-app")],
+    [("fault", "churn-pods"), ("action", "new-gossip-key"), ("action", "scale-app")],
 )
 def test_pods_that_a_step_of_the_lab_changes_are_not_named(kind, name):
     story = platform().add(100, "pod", pod="app-00", change="terminating")

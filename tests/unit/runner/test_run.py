@@ -17,7 +17,6 @@ from lab.core.errors import Aborted, NotHealed, Refused
 from lab.core.ledger import Ledger, LedgerEntry
 from lab.core.protocols import Reading
 from lab.faults.kill_agents import KillAgents
-from lab.faults.redeploy_agents import RedeployAgents
 from lab.history.history import History
 from lab.probes.polling import SimpleProbe
 from lab.report.folder import read_and_judge
@@ -395,41 +394,6 @@ def test_a_load_that_cannot_be_stopped_does_not_stop_the_healing(harness: Harnes
     outcome = harness.run()
     assert outcome.status == "completed"
     assert harness.ledger.open_entries() == []
-
-
-def test_a_remedy_goes_through_the_ledger_like_a_fault_and_is_over_when_the_run_is(
-    harness: Harness,
-) -> None:
-    going: list[str] = []
-    done = {
-        "begin": lambda *_, **__: going.append("it"),
-        "stop": going.clear,
-        "is_under_way": lambda: bool(going),
-        "count_replaced_pods": lambda: 7,
-    }
-    harness.world.cluster.redeployment = lambda: SimpleNamespace(**done)
-    remedy = RedeployAgents(remedy="redeploy-agents", inject_at_s=0.25, heal_at_s=0.5)
-    opened: list[list[str]] = []
-    harness.at(
-        "fault",
-        lambda: opened.append([entry.fault for entry in harness.ledger.open_entries()]),
-        fault="redeploy-agents",
-        change="open",
-    )
-    assert harness.run(remedies=[remedy]).status == "completed"
-    changes = [
-        event["change"]
-        for event in harness.history.events_of("fault")
-        if event["fault"] == "redeploy-agents"
-    ]
-    assert changes == ["open", "injected", "witnessed", "healed", "closed"]
-    assert opened == [["redeploy-agents"]]
-    steps = [
-        event["step"] for event in harness.history.events_of("step") if event["state"] == "begin"
-    ]
-    steps.remove("flood")  # It waits for the heal of the fault, and the remedy does not.
-    assert steps == ["pause-broker", "release", "redeploy-agents", "remedy-over"]
-    assert (going, harness.ledger.open_entries()) == ([], [])
 
 
 @pytest.mark.slow

@@ -48,9 +48,9 @@ def test_empty_phases_are_skipped_except_recovery() -> None:
 def test_a_fault_that_ends_as_another_begins_is_healed_first() -> None:
     experiment = load_experiment("partition")
     acts = [
-        (step.at_s, step.kind, step.action_index)
+        (step.at_s, step.kind, step.fault_index)
         for step in timeline(experiment)
-        if step.action_index is not None
+        if step.fault_index is not None
     ]
     assert acts == [
         (0, "inject", 0),
@@ -60,19 +60,3 @@ def test_a_fault_that_ends_as_another_begins_is_healed_first() -> None:
         (60, "inject", 2),
         (90, "heal", 2),
     ]
-
-
-def test_a_remedy_has_its_own_end_step_and_may_run_in_any_phase() -> None:
-    remedy = "{remedy: redeploy-agents, inject_at_s: 50, heal_at_s: 175}"
-    experiment = load_experiment("log-burst", [f"remedies=[{remedy}]"])
-    acts = [
-        (step.at_s, step.kind, step.name, step.action_index)
-        for step in timeline(experiment)
-        if step.action_index is not None
-    ]
-    assert acts[1:] == [
-        (40, "heal", "release", 0),
-        (50, "inject", "redeploy-agents", 1),
-        (175, "heal", "remedy-over", 1),
-    ]
-    assert [act.name for act in experiment.actions] == ["pause-broker", "redeploy-agents"]

@@ -23,8 +23,8 @@ def test_a_malformed_list_of_values_is_refused(varied: list[str]) -> None:
 
 def test_an_arm_sets_several_fields_and_is_combined_with_every_value() -> None:
     arms = [
-        "nothing: remedies=[]",
-        "no key, 'slow': remedies.0.key=unchanged title='two words'",
+        "nothing: runbook=[]",
+        "no key, 'slow': runbook.0.key=unchanged title='two words'",
         "new key",
     ]
     variants = parse_variants(["consul.version=1.2.2,1.2.3"], arms)
@@ -34,7 +34,7 @@ def test_an_arm_sets_several_fields_and_is_combined_with_every_value() -> None:
         ("no key, 'slow'", "1.2.2"),
     ]
     assert variants[2].settings == (
-        "remedies.0.key=unchanged",
+        "runbook.0.key=unchanged",
         "title=two words",
         "consul.version=1.2.2",
     )
