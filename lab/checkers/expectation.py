@@ -2,8 +2,9 @@
 
 An experiment expects that the platform holds, or that it deviates. It can also expect that certain
 *links* (steps of the cascade) fire, that its *neighbour* (a second cluster) is in a certain state,
-and that the backlog of logs does not keep growing. Its *limits* (SLOs) must always be kept. A link
-is *doubted* if something other than the experiment could explain its result.
+that it recovers or does not, and that the backlog of logs does not keep growing. Its *limits*
+(SLOs) must always be kept. A link is *doubted* if something other than the experiment could explain
+its result.
 """
 
 from collections.abc import Sequence
@@ -11,8 +12,10 @@ from collections.abc import Sequence
 from lab.checkers.crashes import CRASHED
 from lab.checkers.doubts.run import MeasuredRun
 from lab.checkers.links import log_flood
+from lab.checkers.links.link_numbers import is_platform_link
 from lab.checkers.neighbour import NeighbourVerdict
 from lab.checkers.order import out_of_order_reasons
+from lab.checkers.recovery import RecoveryStatus
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import ExpectedVerdict
 from lab.core.formatting import format_links, number
@@ -46,16 +49,43 @@ def contradicts_expectation(
     has_wrong_order = bool(out_of_order_reasons(expected_results))
     if has_missed_link or has_wrong_order or failure_reasons(run, expected):
         return True
+    if expected.recovery and _recovery_status(run) not in (expected.recovery, "unknown"):
+        return True
     return not (_is_neighbour_as_expected(neighbour, expected) or _is_unknown(neighbour))
 
 
 def has_unknown_expected_result(
     run: MeasuredRun, neighbour: NeighbourVerdict | None, expected: ExpectedVerdict
 ) -> bool:
-    """Return whether the run cannot tell if an expected link fired, or how the neighbour fared."""
+    """Return whether an expected link, the recovery or the neighbour's state is unknown."""
     if expected.neighbour != "unasked" and _is_unknown(neighbour):
         return True
+    if expected.recovery and _recovery_status(run) == "unknown":
+        return True
     return any(result.link in expected.links and result.status == "unknown" for result in run.links)
+
+
+def _recovery_status(run: MeasuredRun) -> RecoveryStatus:
+    """Return the status of the recovery, which is unknown if a doubt explains what lasted."""
+    doubted = [result.as_measured() for result in run.links if result.is_doubted]
+    has_doubted_failure = any(
+        is_platform_link(result.link) and result.status == "fired" and not result.recovered_at_s
+        for result in doubted
+    )
+    return "unknown" if run.recovery is None or has_doubted_failure else run.recovery.status
+
+
+def recovery_reasons(run: MeasuredRun, expected: ExpectedVerdict) -> list[str]:
+    """Say why the recovery is not the expected one, if so."""
+    status = _recovery_status(run)
+    if run.recovery is None or expected.recovery in (None, status):
+        return []
+
+    if status == "unknown":
+        return [f"it is unknown whether the platform recovered: {run.recovery.reason}"]
+    if status == "recovered":
+        return [f"the platform recovered, but was expected not to: {run.recovery.reason}"]
+    return [f"the platform was expected to recover, and did not: {run.recovery.reason}"]
 
 
 def _is_unknown(neighbour: NeighbourVerdict | None) -> bool:

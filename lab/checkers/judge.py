@@ -26,6 +26,7 @@ from lab.checkers.expectation import (
     failure_reasons,
     has_unknown_expected_result,
     link_reasons,
+    recovery_reasons,
 )
 from lab.checkers.lab_cost import measure_lab_cost
 from lab.checkers.limits import LimitResult, check_limits
@@ -36,7 +37,7 @@ from lab.checkers.neighbour import judge_neighbour
 from lab.checkers.order import fired_in_number_order, out_of_order_reasons, with_causes_and_lags
 from lab.checkers.pool import measure_pool_recovery
 from lab.checkers.quota import QuotaResult, measure_quota
-from lab.checkers.recovery import Recovery, events_until_early_end, judge_recovery, measure_recovery
+from lab.checkers.recovery import events_until_early_end, judge_recovery, measure_recovery
 from lab.checkers.requests import RequestSummary, summarize_requests
 from lab.checkers.result import Link, LinkResult, find_result
 from lab.checkers.run_times import RunTimes
@@ -74,7 +75,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
     expected = ExpectedVerdict.model_validate(history.experiment.expected.model_dump())
     crashes = Crashes()
 
-    measured, recovery = _measure_run(history, requests, crashes)
+    measured = _measure_run(history, requests, crashes)
     run, doubts = _apply_doubts(measured, crashes)
     details = _collect_details(run, crashes)
 
@@ -101,7 +102,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
         links=list(run.links),
         limits=list(run.limits),
         metastable=details.metastable,
-        recovery=recovery,
+        recovery=run.recovery,
         backlog=details.backlog,
         quota=details.quota,
         logs=read_log_accounting(history),
@@ -118,7 +119,7 @@ def judge(history: History, requests: Sequence[LoadRequest] | None) -> Verdict:
 
 def _measure_run(
     history: History, requests: Sequence[LoadRequest] | None, crashes: Crashes
-) -> tuple[MeasuredRun, Recovery | None]:
+) -> MeasuredRun:
     times = RunTimes.from_history(history)  # It is None if the steady phase never ended.
 
     # The lab can end a run as soon as its links have recovered. The verdict must agree with that
@@ -131,7 +132,7 @@ def _measure_run(
     recovery = crashes.attempt(judge_recovery, history, links, requests, lost_lines)
     limits = crashes.collect(check_limits, history, times, requests)
 
-    run = MeasuredRun(
+    return MeasuredRun(
         history=history,
         times=times or RunTimes.without_steady_phase(history),
         has_steady_phase=times is not None,
@@ -139,10 +140,9 @@ def _measure_run(
         links=links,
         hypothesis=hypothesis_links(links, history.experiment),
         limits=limits,
-        actions=recovery.actions if recovery else [],
+        recovery=recovery,
         answer=_worst_answer(links, limits, history.experiment),
     )
-    return run, recovery
 
 
 def check_all_links(history: History, times: RunTimes | None) -> list[LinkResult]:
@@ -328,6 +328,7 @@ def _list_reasons(
     reasons = [doubt.reason for doubt in doubts]
     reasons += [f"the limit {limit.name} is unknown: {limit.reason}" for limit in doubted_limits]
     reasons += failure_reasons(run, expected)
+    reasons += recovery_reasons(run, expected)
     reasons += missed_action_reasons(run.actions)
     if run.has_steady_phase:
         reasons += link_reasons(run.links, details.evidence.neighbour, expected)

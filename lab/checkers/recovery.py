@@ -89,9 +89,10 @@ def judge_recovery(
     requests: Sequence[LoadRequest] | None,
     lost_lines: int | None,
 ) -> Recovery | None:
-    """Return the recovery if the run has a runbook, waited for actions by hand, or ended early."""
-    waited_for_operator = history.experiment.hold
-    if history.experiment.runbook or waited_for_operator or _ended_by_recovery(history):
+    """Return the recovery if the experiment is about it, or if the run ended early."""
+    experiment = history.experiment
+    has_operator = experiment.runbook or experiment.hold
+    if has_operator or experiment.expected.recovery or _ended_by_recovery(history):
         return measure_recovery(history, links, requests, lost_lines)
     return None
 

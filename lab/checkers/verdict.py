@@ -29,6 +29,7 @@ from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.shippers import Logs, ShipperResult
 from lab.checkers.time_lapse import Backlog
+from lab.experiments.model import ExpectedRecovery
 from lab.experiments.neighbour import ExpectedState
 
 RunStatus = Literal["completed", "aborted", "interrupted"]
@@ -58,6 +59,7 @@ class ExpectedVerdict(VerdictPart):
     limits_only: bool = _optional_flag(
         "missing unless the limits alone decide the verdict", default=False
     )
+    recovery: ExpectedRecovery | None = _optional_part("missing unless the experiment states it")
 
 
 class DoubtResult(VerdictPart):
@@ -115,8 +117,8 @@ class Verdict(VerdictPart):
     verdict: Answer
     expected: ExpectedVerdict
     as_expected: bool = Field(
-        description="true if the run completed without doubts, verdict, links, their order and "
-        "the neighbour are as expected, no limit was broken, "
+        description="true if the run completed without doubts, verdict, links, their order, "
+        "the recovery and the neighbour are as expected, no limit was broken, "
         "and the backlog did not keep growing if that is forbidden"
     )
     expectation_unknown: bool = _optional_flag(
@@ -135,7 +137,7 @@ class Verdict(VerdictPart):
 
     metastable: Metastable
     recovery: Recovery | None = _optional_part(
-        "missing unless the run has a runbook, was held, or ended early"
+        "missing unless the run has a runbook or expected.recovery, was held, or ended early"
     )
     backlog: Backlog | None = _optional_part("missing unless the experiment has workload.backlog_s")
     quota: QuotaResult | None = _optional_part("missing unless Kafka had a quota")

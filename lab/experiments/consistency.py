@@ -32,6 +32,7 @@ _FIELDS_THAT_NEED_RECOVERY = (
     "runbook",
     "limits",
     "recovery_ends_early",
+    "expected.recovery",
     "neighbour.pods",
 )
 """If one of these fields is set, `stop_early` must not cut the recovery phase short."""

@@ -214,6 +214,8 @@ def expect_to_hold(unfixed: Experiment) -> list[str]:
         overrides.append("expected.limits_only=true")
     if unfixed.expected.neighbour in ("poisoned", "lost"):
         overrides.append("expected.neighbour=calm")
+    if unfixed.expected.recovery:
+        overrides.append("expected.recovery=null")
     return overrides
 
 

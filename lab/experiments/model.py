@@ -325,6 +325,9 @@ class Shape(Strict):
     )
 
 
+ExpectedRecovery = Literal["recovered", "not recovered"]
+
+
 class Expected(Strict):
     """States the expected result of a run."""
 
@@ -337,6 +340,11 @@ class Expected(Strict):
         description="state of the neighbour: calm, "
         "poisoned (it stays Ready, but link 5 or 6 fires there), "
         "lost (a node fails after the stand-in's members came), or unasked (any)",
+    )
+    recovery: Annotated[ExpectedRecovery | None, SIMULATED] = Field(
+        default=None,
+        exclude_if=lambda recovery: recovery is None,
+        description="state of the platform at the end of the run; null accepts both",
     )
     backlog_may_grow: Annotated[bool, SIMULATED] = Field(
         default=True,

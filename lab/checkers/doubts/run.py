@@ -14,6 +14,7 @@ from typing import Literal
 
 from lab.checkers.actions import ActionResult
 from lab.checkers.limits import LimitResult
+from lab.checkers.recovery import Recovery
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
 from lab.core.requests import LoadRequest
@@ -32,6 +33,7 @@ class MeasuredRun:
         requests: the load generator's requests, or None if they are missing or unreadable.
         hypothesis: those of the `links` that decide the answer.
         limits: the results of the experiment's SLOs.
+        recovery: is None unless the experiment is about the recovery, or the run ended early.
         doubts: the names of the doubts that were raised. It is empty before they are checked.
         has_steady_phase: whether the phase before the first fault, which shows the norm, ended.
     """
@@ -42,10 +44,14 @@ class MeasuredRun:
     links: Sequence[LinkResult]
     hypothesis: Sequence[LinkResult]
     limits: Sequence[LimitResult]
-    actions: Sequence[ActionResult]
+    recovery: Recovery | None
     answer: Answer
     doubts: Collection[str] = ()
     has_steady_phase: bool = True
+
+    @property
+    def actions(self) -> Sequence[ActionResult]:
+        return self.recovery.actions if self.recovery else []
 
     @property
     def missed_links(self) -> list[int]:

@@ -9,3 +9,6 @@ recovery_ends_early: true
 runbook:
   - action: new-gossip-key
     after_link: 10   # The flood has been over for a minute, and the platform has not calmed down.
+
+expected:
+  recovery: recovered

@@ -10,6 +10,10 @@ from lab.report.lost_lines import with_lost_lines
 from lab.report.recovery_count import has_collapsed
 
 _VERB_BY_EXPECTED_VERDICT = {"held": "hold", "deviated": "fail"}
+_CLAUSE_BY_EXPECTED_AND_REAL_RECOVERY: dict[tuple[str | None, str | None], str] = {
+    ("recovered", "not recovered"): "and the expected recovery did not come",
+    ("not recovered", "recovered"): "but recovered, which was not expected",
+}
 
 
 def plain_outcome(verdict: Verdict) -> str:
@@ -62,6 +66,10 @@ def _compare_with_expectation(verdict: Verdict) -> str:
         return "as expected"
     if verdict.verdict != verdict.expected.verdict:
         return f"but was expected to {_VERB_BY_EXPECTED_VERDICT[verdict.expected.verdict]}"
+
+    recoveries = (verdict.expected.recovery, verdict.recovery.status if verdict.recovery else None)
+    if recoveries in _CLAUSE_BY_EXPECTED_AND_REAL_RECOVERY:
+        return _CLAUSE_BY_EXPECTED_AND_REAL_RECOVERY[recoveries]
 
     broken = _count_broken_limits(verdict)
     if not broken:

@@ -27,7 +27,7 @@ def reasons(story, expected, flood_s, quiet=(), answer="deviated", **experiment)
             links=verdict.links,
             hypothesis=[],
             limits=[],
-            actions=[],
+            recovery=None,
             answer=answer,
         )
     )

@@ -4,8 +4,10 @@ import csv
 
 import pytest
 
-from lab.backends.judging import judge_and_report
+from lab.backends.judging import exit_code_of, judge_and_report
+from lab.core.errors import Refused
 from lab.core.formatting import NBSP
+from lab.experiments.load import load_experiment
 from lab.experiments.runbook_files import load_runbook
 from lab.history.history import History
 from lab.live.console import terminal
@@ -15,6 +17,7 @@ from lab.runner.link_judge import judge_so_far
 from lab.studies.runbooks import plan_comparison
 from tests.support import histories
 from tests.support.histories import END
+from tests.support.screens import result_text
 
 BACK_S = 184.0
 """In `contained`, the last terminating pod is gone at this time, which is after every link has recovered."""
@@ -300,3 +303,44 @@ def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collap
             "",
             *["54"] * collapses,
         ]
+
+
+def steady_only_at_the_end():
+    return histories.contained().during("pods_terminating", "lab", (124, END - 10), 1, 0)
+
+
+@pytest.mark.parametrize(
+    ("story", "expected", "exit_code", "words"),
+    [
+        (histories.cascade, None, 0, "collapsed, as expected"),
+        (histories.cascade, "recovered", 1, "was expected to recover, and did not: at the end"),
+        (histories.cascade, "not recovered", 0, "collapsed, as expected"),
+        (histories.contained, "recovered", 0, "as expected"),
+        (histories.contained, "not recovered", 1, "recovered, but was expected not to"),
+        (steady_only_at_the_end, "recovered", 3, "unknown whether the platform recovered"),
+    ],
+)
+def test_the_expected_recovery_decides_the_exit_code(story, expected, exit_code, words):
+    expectation = {"verdict": "deviated", "links": [3], "recovery": expected}
+    history, verdict = acted(story(), "add-app-cpu", 130).asking(expected=expectation).judged()
+    assert exit_code_of(verdict) == exit_code
+    assert words in " ".join(result_text(history, verdict).split())
+
+
+def test_a_recovery_can_be_expected_without_a_runbook():
+    expectation = {"verdict": "deviated", "recovery": "recovered"}
+    assert exit_code_of(histories.cascade().asking(expected=expectation).verdict()) == 1
+    assert exit_code_of(histories.contained().asking(expected=expectation).verdict()) == 0
+
+
+def test_the_incident_expects_the_cascade_and_its_cure():
+    expected = load_experiment("incident").expected
+    assert (expected.recovery, expected.links) == (
+        "recovered",
+        load_experiment("cascade").expected.links,
+    )
+
+
+def test_a_run_that_stops_early_cannot_expect_a_recovery():
+    with pytest.raises(Refused, match=r"stop_early cannot be used with expected\.recovery"):
+        load_experiment("cascade", ["stop_early=true", "expected.recovery=recovered"])
