@@ -67,7 +67,7 @@ def check_runs(
         with progress.step(title), temporary_prometheus(program) as prometheus:
             evaluator = Evaluator(prometheus, rules, moments.begin_s, moments.end_s)
             evaluator.require_valid_expressions()
-            scrapes = read_scrapes(run.history.events_of("scrape"))
+            scrapes = read_scrapes(run.history.events_of("target_scrape"))
             evaluator.write_scrapes(scrapes, moments.started_s)
             alerts = [
                 _judge_alert(rule, evaluator.evaluate(rule), moments)
@@ -82,7 +82,7 @@ def _find_moments(run: JudgedRun) -> _Moments:
     what = f"test alerts on {run.folder}"
     advice = "record a run on containers: " + Command("lab run cascade")
     started_utc = history.header.get("started_utc")
-    if history.first_event("scrape") is None or started_utc is None:
+    if history.first_event("target_scrape") is None or started_utc is None:
         cause = (
             "the run has no standard metrics, such as `up`; "
             "simulated runs, runs of several clusters and runs of older versions lack them"
@@ -111,7 +111,7 @@ def _find_moments(run: JudgedRun) -> _Moments:
 
 def _all_scraped_s(history: History) -> float:
     first_s_by_target: dict[str, float] = {}
-    for event in history.events_of("scrape"):
+    for event in history.events_of("target_scrape"):
         first_s_by_target.setdefault(str(event["target"]), event.at_s)
     return max(first_s_by_target.values())
 

@@ -194,7 +194,7 @@ _FURTHER_CHECKS: Mapping[str, Callable[[_Fields], str | None]] = {
     "accounting": _accounting_error,
     "requests": _requests_error,
     "answers": _answers_error,
-    "scrape": _scrape_error,
+    "target_scrape": _scrape_error,
 }
 
 

@@ -1,9 +1,9 @@
 """Stores the *standard metrics* of a run, which have the names that a team's Prometheus knows.
 
-A *target* is what Prometheus would scrape, such as one kubelet. Each scrape is one `scrape` event.
+A *target* is what Prometheus would scrape, such as a kubelet. Each scrape of it is one event.
 Most values never change, so an event has only the differences from the target's previous scrape:
 
-    {"kind":"scrape","target":{"job":"vault","instance":"vault-0"},"interval_s":10,
+    {"kind":"target_scrape","target":{"job":"vault","instance":"vault-0"},"interval_s":10,
      "changed":[["up",{},0]],"gone":[["vault_core_active",{}]],"reason":"timed out after 10 s"}
 
 The time of the event is the end of the scrape, when an alerting rule could first see its values.
@@ -42,7 +42,7 @@ class Scrape(NamedTuple):
 
 
 def difference_fields(before: Values, now: Values) -> dict[str, Any]:
-    """Return the fields of a `scrape` event that turn one scrape's values into the next one's."""
+    """Return the fields of an event that turn one scrape's values into the next one's."""
     changed = [
         [series.name, dict(series.labels), value]
         for series, value in now.items()
@@ -53,7 +53,7 @@ def difference_fields(before: Values, now: Values) -> dict[str, Any]:
 
 
 class LatestScrapes:
-    """Rebuilds each target's latest scrape from the `scrape` events, which must come in order."""
+    """Rebuilds each target's latest scrape from its events, which must come in order."""
 
     def __init__(self) -> None:
         self._by_target: dict[LabelPairs, Scrape] = {}
@@ -76,5 +76,5 @@ class LatestScrapes:
 
 
 def read_scrapes(events: Iterable[Event]) -> Iterator[Scrape]:
-    """Yield the scrape of each `scrape` event."""
+    """Yield the scrape of each `target_scrape` event."""
     return map(LatestScrapes().observe, events)

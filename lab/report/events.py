@@ -142,7 +142,9 @@ _DESCRIBERS_BY_KIND: dict[str, Callable[[Event], str]] = {
     "member_change": lambda event: f"gossip member {event['member']}: {event['state']}",
     "locust": _describe_load,
     "answers": lambda event: f"pods that answered users: {len(event['pods'])}",
-    "scrape": lambda event: f"scrape of {short_node(event['target'].get('instance', 'a target'))}",
+    "target_scrape": lambda event: (
+        f"scrape of {short_node(event['target'].get('instance', 'a target'))}"
+    ),
     "accounting": _describe_accounting,
     "probes": lambda event: f"{len(event.get('names', ()))} probes start",
     "lab": _describe_lab_cost,

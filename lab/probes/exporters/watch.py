@@ -1,4 +1,4 @@
-"""Scrapes targets at fixed intervals, and emits a `scrape` event for each scrape.
+"""Scrapes targets at fixed intervals, and emits a `target_scrape` event for each scrape.
 
 As in Prometheus, a failed scrape has `up` 0 and no other series.
 """
@@ -62,7 +62,7 @@ class ScrapeWatch:
             fields = scraper.scrape()
             if fields is None or stop.is_set():
                 return
-            emit("scrape", fields)
+            emit("target_scrape", fields)
             wait_s = target.interval_s - (self._clock.now_s() - first_due_s) % target.interval_s
 
 
@@ -74,7 +74,7 @@ class Scraper:
         self._values: Values = {}
 
     def scrape(self) -> dict[str, Any] | None:
-        """Return the fields of a `scrape` event, or None if the lab may not read the target."""
+        """Return the fields of the event, or None if the lab may not read the target."""
         target = self._target
         fields: dict[str, Any] = {"target": dict(target.labels), "interval_s": target.interval_s}
         values: Values = {_UP: 0}

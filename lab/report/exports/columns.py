@@ -108,7 +108,7 @@ def series_rows(run: StoredRun) -> Iterator[Row]:
 def event_rows(run: StoredRun) -> Iterator[Row]:
     """Yield a row of `EVENT_COLUMNS` per event, except the kinds that hold series."""
     for event in run.history.events:
-        if event.kind not in {"sample", "requests", "scrape"}:
+        if event.kind not in {"sample", "requests", "target_scrape"}:
             description = describe_event(event)
             fields = json.dumps(dict(event.fields), ensure_ascii=False)
             yield event.seq, event.at_s, event.kind, event.cause, description, fields, run.world

@@ -71,7 +71,7 @@ def series_metrics(run: StoredRun) -> Iterator[Metric]:
     for series in sorted(measured_series):
         yield _series_family(run, series, started_ms)
 
-    yield from standard_metrics_over_time(run.history.events_of("scrape"), started_ms / 1000)
+    yield from standard_metrics_over_time(run.history.events_of("target_scrape"), started_ms / 1000)
 
 
 def _series_family(run: StoredRun, series: str, started_ms: int) -> Metric:

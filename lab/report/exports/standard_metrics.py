@@ -24,7 +24,7 @@ _Points = list[tuple[float | None, float]]
 
 
 def standard_metrics_over_time(events: Iterable[Event], started_s: float) -> Iterator[Metric]:
-    """Yield every sample of the `scrape` events. The run began at the Unix time `started_s`."""
+    """Yield every sample of these scrapes. The run began at the Unix time `started_s`."""
     points_by_series: dict[Series, _Points] = {}
     for scrape in read_scrapes(events):
         at_s = round(started_s + scrape.at_s, 3)

@@ -43,7 +43,7 @@ class LiveMetrics:
                 self._run_labels["world"] = event.get("world") or "containers"
                 if started := event.get("started_utc"):
                     self._started_s = datetime.fromisoformat(started).timestamp()
-            elif event.kind == "scrape":
+            elif event.kind == "target_scrape":
                 new_scrapes[str(event["target"])] = self._scrapes.observe(event)
             elif event.kind == "sample":
                 self._observe_sample(event["series"], event["target"], event["value"])

@@ -32,7 +32,7 @@ def with_scrapes(story):
             now[Series.of("kube_node_info", {"node": "a"})] = 1.0
             now[Series.of("kube_pod_info", {"pod": "old" if at_s < 80 else "new"})] = 1.0
         fields = difference_fields(before, now)
-        story.add(at_s, "scrape", target={"job": "state"}, interval_s=5, **fields)
+        story.add(at_s, "target_scrape", target={"job": "state"}, interval_s=5, **fields)
         before = now
     return story.history()
 

@@ -68,7 +68,7 @@ def scraped(*answers):
 def test_a_failed_scrape_has_up_0_and_leaves_a_gap(error):
     answer = [("a", {"path": "/other"}, 7)]
     events = [
-        Event(seq, 5.0 * seq, "scrape", None, fields)
+        Event(seq, 5.0 * seq, "target_scrape", None, fields)
         for seq, fields in enumerate(scraped(answer, answer, error, answer))
     ]
     up = Series.of("up", {"job": "j", "path": "/own"})

@@ -8,7 +8,7 @@ from lab.report.serve.live_metrics import LiveMetrics
 
 def scrape(at_s, job, interval_s, changed=(), gone=()):
     fields = {"target": {"job": job}, "interval_s": interval_s, "changed": changed, "gone": gone}
-    return Event(0, at_s, "scrape", None, fields)
+    return Event(0, at_s, "target_scrape", None, fields)
 
 
 SCRAPES = [
