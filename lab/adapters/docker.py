@@ -210,6 +210,18 @@ class Docker:
             with _translate_errors(f"pause {container}"):
                 self._api.pause(container)
 
+    def restart(self, container: str) -> None:
+        """Kill all processes of a container, and start it again. Its address may change."""
+        with _translate_errors(f"restart {container}"):
+            self._api.restart(container, timeout=0)
+
+    def has_current_image(self, container: str) -> bool:
+        """Return whether a container has the image that a new one would get under that name."""
+        details = self.inspect(container)
+        with _translate_errors(f"look for the image of {container}"):
+            image_ids = self._api.images(details["Config"]["Image"], quiet=True)
+        return details["Image"] in image_ids
+
     def _kind_containers(self, cluster: str) -> list[_KindContainer]:
         """Return the containers of all kind clusters with this name."""
         with _translate_errors("list the lab's nodes"):

@@ -18,7 +18,7 @@ from lab.experiments.vault import DEFAULT_STORAGE, Storage
 from lab.images import containers, golang, nodes, pull, versions
 from lab.images.built_parts import part_to_build
 from lab.images.parts import Part, last_build_result, read_json
-from lab.images.schedule import BuildResults, build_parts, timings_path
+from lab.images.schedule import BuildResults, build_parts, missing_parts, timings_path
 from lab.images.table import image_of_part, start_images
 
 
@@ -42,6 +42,11 @@ def default_parts(
     if "kindest-node" in pulled:
         parts.append(pull.kubectl_part())
     return parts
+
+
+def are_default_parts_current() -> bool:
+    """Return whether all default parts exist, and were made from this checkout's recipes."""
+    return not missing_parts(default_parts(pull.pulled_parts()))
 
 
 def parts_on_request(

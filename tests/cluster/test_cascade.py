@@ -151,7 +151,8 @@ def test_the_cascade_leaves_a_usable_lab(cascade):
         ),
         10,
     )
-    assert bring_up.why_unusable(cluster) == "it lost nodes in the last run"
+    assert bring_up.why_unusable(cluster) is None
+    assert cluster.pristine_pods() == experiment["workload"]["pods"]
 
     # A pool that is still poisoned lists hundreds of gone members, and keeps the machine busy.
     with closing(ConsulClient(cluster.endpoints.consul_servers)) as consul:

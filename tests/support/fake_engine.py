@@ -21,6 +21,7 @@ class FakeDocker:
         self.states = {}
         self.started = "at noon"
         self.image = "cascade-lab/node-app:v1"
+        self.has_rebuilt_images = False
         self.caps = {}
         self.paused = []
         self.cpus = {}
@@ -51,6 +52,9 @@ class FakeDocker:
             "Config": {"Image": self.image},
             "HostConfig": {"CpusetCpus": self.cpus.get(name, "")},
         }
+
+    def has_current_image(self, name):
+        return not self.has_rebuilt_images
 
     def foreign_nodes(self, cluster=CLUSTER):
         return []

@@ -112,7 +112,7 @@ def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
         )
     elif not bring_up.is_up():
         console.text(f"{startup_notice()}. To remove it later: " + Command("lab down"))
-    elif _has_usable_cluster() and not images.missing_image_share():
+    elif _has_usable_cluster() and build.are_default_parts_current():
         return
     else:
         _announce_restart_if_light(console)

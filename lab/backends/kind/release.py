@@ -1,8 +1,8 @@
 """Leaves the lab usable after a run, which may have made the platform collapse.
 
-A cluster that has lost nodes is marked, so that the next run recreates it. Consul is restarted
-if its gossip pool is still poisoned. Then the lab waits until the app answers again. A failure here
-is only printed, and never hides the result of the run.
+A cluster that has lost nodes is replaced by a new one, which the next run can use at once. It is
+marked first, so that the next run replaces it if this one does not. On any other cluster, the lab
+waits until the app answers again. A failure here is only printed, and never hides the run's result.
 """
 
 import signal
@@ -38,8 +38,7 @@ class ClusterRelease:
     """Releases the cluster of one run, however the run ends. Use it as a context manager.
 
     Register `observe` as an observer of the history, and call `end_run` once the history has ended.
-    Only the end of the block waits for the app, so the report can be written inside the block while
-    the platform recovers.
+    Only the end of the block waits for a usable lab, so the report can be written inside the block.
     """
 
     def __init__(self, console: LabConsole, *, has_next_run: bool = False) -> None:
@@ -48,6 +47,7 @@ class ClusterRelease:
         self._has_started = False
         self._is_past_steady = False
         self._is_poisoned = False
+        self._has_collapsed = False
         self._lost_nodes: set[str] = set()
         self._stopped_nodes: set[str] = set()
         self._cluster_to_await: KindCluster | None = None
@@ -66,7 +66,10 @@ class ClusterRelease:
             run_lock(paths.LOCK, SystemClock()),
             prioritized(cluster),
         ):
-            await_app(self._console, cluster, is_poisoned=self._is_poisoned)
+            if self._has_collapsed:
+                _replace_collapsed(self._console, cluster)
+            else:
+                await_app(self._console, cluster, is_poisoned=self._is_poisoned)
 
     def observe(self, event: Event) -> None:
         """Note the nodes that the run stops or loses, and whether its pool is poisoned."""
@@ -87,14 +90,27 @@ class ClusterRelease:
             return
 
         # A stopped node does not count as lost, because it keeps no evicted pods.
-        has_collapsed = bool(self._lost_nodes - self._stopped_nodes)
-        is_about_to_be_removed = has_collapsed and self._has_next_run
+        self._has_collapsed = bool(self._lost_nodes - self._stopped_nodes)
+        # The next run of the same command replaces the cluster itself, with its own manifests.
+        is_about_to_be_removed = self._has_collapsed and self._has_next_run
 
         # The mark may be left out, since the next run also checks the cluster itself.
         with suppress(Refused, OSError), run_lock(paths.LOCK, SystemClock()):
-            if has_collapsed:
+            if self._has_collapsed:
                 bring_up.mark_collapsed()
             self._cluster_to_await = None if is_about_to_be_removed else cluster
+
+
+def _replace_collapsed(console: LabConsole, cluster: KindCluster) -> None:
+    """Leave the lab as `lab up` does, or warn. The caller holds the run lock."""
+    try:
+        if _are_all_nodes_running(cluster):
+            bring_up.up(console, cluster)
+    except LabError as error:
+        problem = error.cause or error.tried
+        console.text(
+            f"warning: the collapsed cluster is not replaced: {problem}; try: " + Command("lab up")
+        )
 
 
 def lift_caps(console: LabConsole, cluster: KindCluster) -> None:

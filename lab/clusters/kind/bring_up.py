@@ -2,7 +2,8 @@
 
 `up` reuses the running cluster if it can, and otherwise creates a new one. Its last step writes the
 *stamp*, a file that identifies the configuration and the nodes. A cluster whose stamp is missing or
-does not match is recreated.
+does not match is recreated. If only a run has damaged it, its nodes are kept and wiped
+(`lab.clusters.kind.wipe`), which is faster than creating others.
 
 A *light* cluster is one that a shipper test has started. Its nodes have no images of Consul, Vault
 and the load balancer.
@@ -14,14 +15,15 @@ import json
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from lab.adapters import shell
 from lab.adapters.docker import DEFAULT_CPU_SHARES, Docker
-from lab.adapters.kube import api_server_answers
+from lab.adapters.kube import Kube, api_server_answers
 from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.agent.priority import CGROUP_NAME
-from lab.clusters.kind import engine, host
+from lab.clusters.kind import engine, host, wipe
 from lab.clusters.kind.cluster import KindCluster
 from lab.core import paths
 from lab.core.endpoints import HOST
@@ -50,8 +52,8 @@ HIGH_CPU_SHARES = 16 * DEFAULT_CPU_SHARES
 the app nodes. While Kafka waits for a core, the loggers wait for Kafka, and leave their CPU to the
 kubelets. With cgroup v2, runc turns these shares into 6 to 9 times a node's weight."""
 
-COLLAPSED_STAMP = "collapsed"
-"""This text replaces the stamp after a run in which the cluster lost nodes."""
+COLLAPSED_MARK = "\ncollapsed"
+"""This line is added to the stamp after a run in which the cluster lost nodes."""
 
 EARLY_KUBECONFIG = paths.STATE / "early-kubeconfig"
 """This file holds the control plane's own credentials until kind has written a kubeconfig."""
@@ -138,29 +140,32 @@ def _create(
     *,
     light: bool,
 ) -> None:
-    cluster.delete_tallies()  # These counters belong to the pods of an earlier cluster.
-
-    cascade = load_experiment("cascade")
-    overlay = first or Overlay.from_experiment(cascade)
     with progress.step(f"Creating a Kubernetes cluster of {len(cluster.roles)} nodes with kind"):
-        create_with_manifests(progress, cluster, runtime, overlay, light=light)
+        create_with_manifests(progress, cluster, runtime, _first_overlay(first), light=light)
+    _finish_new_cluster(progress, cluster, first, light=light)
+
+
+def _first_overlay(first: Overlay | None) -> Overlay:
+    return first or Overlay.from_experiment(load_experiment("cascade"))
+
+
+def _finish_new_cluster(
+    progress: Progress, cluster: KindCluster, first: Overlay | None, *, light: bool
+) -> None:
+    """Take the steps that follow the manifests, in a created cluster and in a wiped one."""
+    cluster.delete_tallies()  # These counters belong to the pods of an earlier cluster.
 
     if light:
         # Kafka is not awaited, because the test restarts it with the shipper's listeners.
         with contextlib.closing(cluster.kube()) as kube:
             title = "all nodes to be Ready"
-            wait_until(
-                progress,
-                cluster.clock,
-                title,
-                lambda: describe_unready_nodes(kube),
-                READY_TIMEOUT_S,
-            )
+            check = partial(describe_unready_nodes, kube)
+            wait_until(progress, cluster.clock, title, check, READY_TIMEOUT_S)
 
     if first is None:
-        pods = cascade.workload.pods
+        pods = load_experiment("cascade").workload.pods
         with progress.step(f"Starting Kafka, Consul, Vault, the load balancer and {pods} pods"):
-            start_pods(progress, cluster, pods, overlay)
+            start_pods(progress, cluster, pods, _first_overlay(first))
         cluster.mark_pristine(pods)
 
     write_atomically(paths.CLUSTER_STAMP, _cluster_stamp(cluster))
@@ -175,17 +180,53 @@ def recreate(
     *,
     light: bool = False,
 ) -> bool:
-    """Replace the cluster with a new one, keeping the images and the host's settings.
+    """Replace the cluster with a new one, on the same nodes if they are still the right ones.
 
     The user sees `why` as the reason. The other arguments and the result are those of `up`.
     """
     runtime = runtime or cluster.runtime  # Only the old nodes know their runtime.
+    can_wipe = _has_right_nodes(cluster, runtime, light=light)
+    paths.CLUSTER_STAMP.unlink(missing_ok=True)
+
+    if can_wipe:
+        try:
+            _wipe_with_manifests(progress, cluster, why, _first_overlay(first))
+        except LabError as error:  # A node may be too damaged to reboot.
+            why = f"the lab could not {error.tried}: {error.cause}"
+        else:
+            _finish_new_cluster(progress, cluster, first, light=light)
+            return True
+
     with progress.step("Removing the old cluster") as step:
         step.set_detail(why)
         cluster.remove()
-    paths.CLUSTER_STAMP.unlink(missing_ok=True)
-
     return up(progress, cluster, runtime, first, light=light)
+
+
+def _has_right_nodes(cluster: KindCluster, runtime: NodeRuntime, *, light: bool) -> bool:
+    """Return whether the nodes are running, and are as a new cluster would get them."""
+    if not cluster.exists() or _why_nodes_unusable(cluster) or runtime_mismatch(cluster, runtime):
+        return False
+    return light or not is_light(cluster.docker)
+
+
+def _wipe_with_manifests(
+    progress: Progress, cluster: KindCluster, why: str, overlay: Overlay
+) -> None:
+    with progress.step("Wiping the cluster") as step:
+        step.set_detail(why)
+        wipe.wipe(cluster)
+        _apply_manifests(cluster.kubeconfig, overlay)
+        _record_overlay(cluster, overlay)
+
+        with contextlib.closing(cluster.kube()) as kube:
+            check = partial(_describe_missing_nodes, cluster, kube)
+            wait_until(progress, cluster.clock, "the nodes to register", check, READY_TIMEOUT_S)
+
+
+def _describe_missing_nodes(cluster: KindCluster, kube: Kube) -> str | None:
+    registered = {node["metadata"]["name"] for node in kube.nodes()}
+    return ", ".join(name for name in cluster.roles if name not in registered) or None
 
 
 def down(progress: Progress, clusters: Sequence[KindCluster]) -> None:
@@ -221,7 +262,8 @@ def mark_collapsed() -> None:
 
     After a cascade, that is faster than ending the pods that the nodes have kept.
     """
-    write_atomically(paths.CLUSTER_STAMP, COLLAPSED_STAMP)
+    stamp = _read_stamp().removesuffix(COLLAPSED_MARK)
+    write_atomically(paths.CLUSTER_STAMP, stamp + COLLAPSED_MARK)
 
 
 def is_up() -> bool:
@@ -237,10 +279,16 @@ def is_light(docker: Docker) -> bool:
 
 def why_unusable(cluster: KindCluster) -> str | None:
     """Return why the lab's current cluster cannot be reused, or None if it can or there is none."""
-    nodes = cluster.docker.nodes()
-    if not nodes:
+    if not cluster.docker.nodes():
         return None
 
+    if why := _why_nodes_unusable(cluster):
+        return why
+    return "it lost nodes in the last run" if _read_stamp().endswith(COLLAPSED_MARK) else None
+
+
+def _why_nodes_unusable(cluster: KindCluster) -> str | None:
+    nodes = cluster.docker.nodes()
     stopped = [node for node in nodes if node.state != "running"]
     if stopped:
         return f"{len(stopped)} of {len(nodes)} nodes are not running"
@@ -248,19 +296,18 @@ def why_unusable(cluster: KindCluster) -> str | None:
         return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
     if not cluster.kubeconfig.exists():
         return f"{cluster.kubeconfig} is gone"
-    return _why_stamp_differs(cluster)
-
-
-def _why_stamp_differs(cluster: KindCluster) -> str | None:
-    stamp = paths.CLUSTER_STAMP.read_text(encoding="ascii") if paths.CLUSTER_STAMP.exists() else ""
-    if stamp == COLLAPSED_STAMP:
-        return "it lost nodes in the last run"
-    if stamp != _cluster_stamp(cluster):
+    if _read_stamp().removesuffix(COLLAPSED_MARK) != _cluster_stamp(cluster):
         return (
             "its creation was interrupted, its nodes were restarted, "
             "or kind-config.yaml or the lab has changed"
         )
+    if not all(map(cluster.docker.has_current_image, cluster.roles)):
+        return "the image of a node has been rebuilt"
     return None
+
+
+def _read_stamp() -> str:
+    return paths.CLUSTER_STAMP.read_text(encoding="ascii") if paths.CLUSTER_STAMP.exists() else ""
 
 
 def runtime_mismatch(cluster: KindCluster, wanted: NodeRuntime | None) -> str | None:
@@ -319,12 +366,14 @@ def create_with_manifests(
             raise Aborted("connect the nodes", "some of them have no address", START_OVER)
         if not has_manifests:
             _apply_manifests(cluster.kubeconfig, overlay)
+        _record_overlay(cluster, overlay)
 
-        # The manifests so far lack the Secret, and nothing has recorded their objects.
-        apply_objects = cluster.apply if overlay.components else lambda _: None
-        with contextlib.closing(cluster.kube()) as kube:
-            overlays.apply_overlay(overlay, kube, apply_objects)
 
+def _record_overlay(cluster: KindCluster, overlay: Overlay) -> None:
+    """Complete `_apply_manifests`, which lacks the Secret, and does not record its objects."""
+    apply_objects = cluster.apply if overlay.components else lambda _: None
+    with contextlib.closing(cluster.kube()) as kube:
+        overlays.apply_overlay(overlay, kube, apply_objects)
     cluster.mark_pristine(0)
 
 

@@ -86,6 +86,7 @@ def state(monkeypatch, tmp_path):
     for name in ("LOCK", "CLUSTER_STAMP", "FAULT_LEDGER_FILE"):
         monkeypatch.setattr(paths, name, tmp_path / name)
     monkeypatch.setattr(release, "prioritized", nullcontext)
+    monkeypatch.setattr(bring_up, "up", MagicMock())
 
 
 def run(cluster, *events, then=lambda: None, **options):
@@ -133,9 +134,7 @@ def test_only_a_node_lost_after_the_steady_phase_makes_the_next_run_recreate_the
     events, is_marked
 ):
     run(Collapsed(), *events)
-    assert (
-        paths.CLUSTER_STAMP.exists() and paths.CLUSTER_STAMP.read_text() == bring_up.COLLAPSED_STAMP
-    ) == is_marked
+    assert bring_up._read_stamp().endswith(bring_up.COLLAPSED_MARK) == is_marked
 
 
 @pytest.mark.parametrize(("lost", "is_marked"), [("a", False), ("b", True)])
@@ -157,7 +156,24 @@ def test_the_cluster_is_kept_if_it_lost_only_the_node_that_the_run_stopped(lost,
 )
 def test_the_app_of_a_cluster_that_the_next_run_removes_is_not_awaited(events, waited_s):
     run(cluster := Collapsed(), *events, has_next_run=True)
-    assert cluster.free_s == waited_s
+    assert (cluster.free_s, bring_up.up.called) == (waited_s, False)
+
+
+def test_a_collapsed_cluster_is_replaced_after_the_report_and_its_app_is_not_awaited():
+    run(cluster := Collapsed(), STEADY_END, NODE_LOST, then=bring_up.up.assert_not_called)
+    assert (bring_up.up.call_count, cluster.free_s) == (1, 0)
+
+
+def test_a_cluster_that_cannot_be_replaced_is_a_warning():
+    bring_up.up.side_effect = silent
+    assert "is not replaced: timed out; try: lab up" in run(Collapsed(), STEADY_END, NODE_LOST)
+
+
+def test_a_collapsed_cluster_that_is_gone_is_not_started_again():
+    cluster = Collapsed()
+    cluster.docker.nodes = lambda _: []
+    run(cluster, STEADY_END, NODE_LOST)
+    bring_up.up.assert_not_called()
 
 
 @pytest.mark.parametrize(

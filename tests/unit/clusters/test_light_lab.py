@@ -11,7 +11,7 @@ from lab.backends.kind import local_lab, prepare
 from lab.clusters.kind import bring_up, doctor
 from lab.clusters.kind import cluster as kind
 from lab.core import paths
-from lab.core.errors import Refused
+from lab.core.errors import Refused, Unavailable
 from lab.experiments.load import load_experiment
 from lab.images.table import image_of_part
 from lab.logs.pod_specs import pod_template
@@ -77,6 +77,8 @@ class Machine(FakeDocker):
     def run(self, argv, **_):
         if argv[:2] == ["docker", "rm"]:
             self.clusters = {}
+            self.states = {}
+            self.has_rebuilt_images = False
             return
         nodes = json.loads((paths.STATE / "cascade-lab.kind.json").read_text())["nodes"]
         self.node_images = dict(
@@ -124,6 +126,7 @@ def machine(monkeypatch):
             "missing_image_share",
             lambda light=False: float(("light" if light else "full") not in machine.images),
         ),
+        (local_lab.build, "are_default_parts_current", lambda: "full" in machine.images),
         (kind, "require_kind_binary", lambda: "kind"),
         (kind, "shell", SimpleNamespace(run=machine.run)),
         (kind.forwarder, "stop", lambda _: None),
@@ -136,6 +139,8 @@ def machine(monkeypatch):
         (bring_up, "_apply_manifests_early", lambda *_: False),
         (bring_up, "_apply_manifests", machine.apply),
         (bring_up, "start_pods", lambda *_: None),
+        (bring_up.wipe, "wipe", lambda _: machine.events.append("wipe")),
+        (bring_up, "_describe_missing_nodes", lambda *_: None),
         (bring_up.host, "apply_host_settings", lambda _: None),
     ]
     for owner, name, replacement in replacements:
@@ -225,7 +230,66 @@ def test_a_restarted_or_damaged_light_lab_is_recreated_light(machine, monkeypatc
     prepare._recreate_if_damaged(
         prepare.Preparation(Console(), clusters(machine)[0], EXPERIMENT, OVERLAY)
     )
-    assert machine.events == ["light images", *["light cluster"] * 3]
+    assert machine.events == ["light images", "light cluster", "light cluster", "wipe"]
+
+
+def test_a_collapsed_cluster_is_wiped_once_and_gets_the_next_runs_overlay(machine):
+    run_cascade(Console())
+    bring_up.mark_collapsed()
+    bring_up.mark_collapsed()
+    experiment = load_experiment("cascade", ["workload.pods=5"])
+    ensure_up(Console(), experiment)
+    ensure_up(Console(), experiment)
+    assert machine.events[2:] == ["wipe"]
+    assert overlays.is_applied(machine.kube, overlays.Overlay.from_experiment(experiment))
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"has_rebuilt_images": True},
+        {"started": "after the reboot"},
+        {"states": {"cascade-lab-worker2": "paused"}},
+    ],
+)
+def test_a_collapsed_cluster_whose_nodes_are_no_longer_right_gets_new_ones(machine, change):
+    run_cascade(Console())
+    bring_up.mark_collapsed()
+    vars(machine).update(change)
+    run_cascade(Console())
+    assert machine.events[2:] == ["full cluster"]
+
+
+def test_a_run_rebuilds_outdated_images_and_does_not_keep_their_nodes(machine):
+    run_cascade(Console())
+    machine.images.remove("full")
+    local_lab.ensure_engine_for(Console(), load_experiment("cascade"))
+    machine.has_rebuilt_images = True
+    run_cascade(Console())
+    assert machine.events[2:] == ["full images", "full cluster"]
+
+
+def test_a_collapsed_light_lab_gets_new_nodes_for_an_experiment(machine):
+    start_light()
+    bring_up.mark_collapsed()
+    run_cascade(Console())
+    assert machine.events[2:] == ["full images", "full cluster"]
+
+
+@pytest.mark.parametrize("error", [Unavailable("restart a node", "timed out"), KeyboardInterrupt()])
+def test_a_cluster_whose_wipe_did_not_end_gets_new_nodes(machine, monkeypatch, error):
+    def fail(_):
+        machine.events.append("half a wipe")
+        raise error
+
+    monkeypatch.setattr(bring_up.wipe, "wipe", fail)
+    run_cascade(Console())
+    bring_up.mark_collapsed()
+    with contextlib.suppress(KeyboardInterrupt):
+        run_cascade(Console())
+    assert bool(bring_up.why_unusable(clusters(machine)[0])) == isinstance(error, KeyboardInterrupt)
+    run_cascade(Console())
+    assert machine.events[2:] == ["half a wipe", "full cluster"]
 
 
 @pytest.mark.needs("kubectl")
