@@ -13,10 +13,11 @@ groups:
           next_step: Set a produce quota for the shippers' client ids as soon as a broker answers.
 
       - alert: LogFlood
+        # The usual rate is the median of half an hour. A topic with at most 20 messages a second has no flood.
         expr: |
-          sum by (topic) (irate(kafka_topic_partition_current_offset{topic=~".*log.*"}[2m]))
-            > 2 * sum by (topic) (quantile_over_time(0.5, irate(kafka_topic_partition_current_offset{topic=~".*log.*"}[2m])[30m:10s]) > 10)
-        for: 20s
+          sum by (topic) (rate(kafka_topic_partition_current_offset{topic=~".*log.*"}[1m]))
+            > 2 * sum by (topic) (quantile_over_time(0.5, irate(kafka_topic_partition_current_offset{topic=~".*log.*"}[2m])[30m:10s]))
+            > 20
         labels: {severity: warning}
         annotations:
           summary: Logs arrive at more than twice their usual rate.
@@ -63,7 +64,7 @@ groups:
 
       - alert: VaultWithoutLeader
         expr: count(up{job=~".*vault.*"}) unless count(vault_core_active == 1)
-        for: 20s
+        for: 15s
         labels: {severity: critical}
         annotations:
           summary: No instance of Vault is active, so logins and deploys fail.

@@ -1,7 +1,7 @@
 """Tests rules on stored runs: which alerts would have fired, and how early.
 
-The rules are evaluated from the accepted part of the steady phase on, because the lab sizes its
-nodes with bursts before that. Their ranges also see the earlier samples.
+The rules are evaluated from the accepted part of the steady phase on, because the lab still sizes
+its nodes before that. Their ranges also see earlier samples, but not the calibration's burst.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -37,6 +37,7 @@ class _Moments:
     """Holds the moments of a run as Unix times. The evaluations last from `begin_s` to `end_s`."""
 
     started_s: float
+    first_sample_s: float
     begin_s: float
     steady_end_s: float
     zero_s: float
@@ -68,7 +69,7 @@ def check_runs(
             evaluator = Evaluator(prometheus, rules, moments.begin_s, moments.end_s)
             evaluator.require_valid_expressions()
             scrapes = read_scrapes(run.history.events_of("target_scrape"))
-            evaluator.write_scrapes(scrapes, moments.started_s)
+            evaluator.write_scrapes(scrapes, moments.started_s, moments.first_sample_s)
             alerts = [
                 _judge_alert(rule, evaluator.evaluate(rule), moments)
                 for rule in rules
@@ -92,14 +93,19 @@ def _find_moments(run: JudgedRun) -> _Moments:
     if times is None:
         raise Refused(what, "the run ended in its steady phase", advice)
 
+    # The first sizing follows the calibration's burst of logs, if the run has one.
+    sizing = history.first_event("sizing")
+    first_sample_s = min(sizing.at_s, times.settled_s) if sizing else 0.0
     # Until each target has been scraped once, a rule with `absent` would fire.
-    begin_s = min(max(times.settled_s, _all_scraped_s(history)), times.steady_end_s)
+    begin_s = min(max(times.settled_s, _all_scraped_s(history, first_sample_s)), times.steady_end_s)
+
     lost = [event for event in times.judged_events(history, "node") if event["ready"] != "True"]
     evictions = list(filter(is_eviction, times.judged_events(history, "pod")))
 
     started_s = datetime.fromisoformat(started_utc).timestamp()
     return _Moments(
         started_s=started_s,
+        first_sample_s=started_s + first_sample_s,
         begin_s=round(started_s + begin_s, 3),
         steady_end_s=round(started_s + times.steady_end_s, 3),
         zero_s=started_s + IncidentClock.from_history(history).zero_s,
@@ -109,11 +115,12 @@ def _find_moments(run: JudgedRun) -> _Moments:
     )
 
 
-def _all_scraped_s(history: History) -> float:
+def _all_scraped_s(history: History, since_s: float) -> float:
     first_s_by_target: dict[str, float] = {}
     for event in history.events_of("target_scrape"):
-        first_s_by_target.setdefault(str(event["target"]), event.at_s)
-    return max(first_s_by_target.values())
+        if event.at_s >= since_s:
+            first_s_by_target.setdefault(str(event["target"]), event.at_s)
+    return max(first_s_by_target.values(), default=since_s)
 
 
 def _judge_alert(rule: Rule, evaluation: Evaluation, moments: _Moments) -> AlertResult:

@@ -57,11 +57,13 @@ class Evaluator:
             metric = ALERTS_METRIC if rule.is_alert else rule.name
             self._rules_by_metric.setdefault(metric, []).append(rule)
 
-    def write_scrapes(self, scrapes: Iterable[Scrape], started_s: float) -> None:
-        """Store the scrapes of a run whose clock began at `started_s`."""
+    def write_scrapes(self, scrapes: Iterable[Scrape], started_s: float, since_s: float) -> None:
+        """Store the scrapes from `since_s` on, of a run whose clock began at `started_s`."""
         values_by_series: dict[Series, dict[float, float | None]] = {}
         for scrape in scrapes:
             at_s = round(started_s + scrape.at_s, 3)
+            if at_s < since_s:
+                continue
             for series, value in (dict.fromkeys(scrape.gone) | scrape.values).items():
                 values_by_series.setdefault(series, {})[at_s] = value
         self._write({series: sorted(each.items()) for series, each in values_by_series.items()})

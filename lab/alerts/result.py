@@ -7,7 +7,7 @@ from typing import Literal
 
 from pydantic import BaseModel, computed_field
 
-from lab.core.formatting import format_minutes_seconds, offset
+from lab.core.formatting import offset
 
 NO_WARNING_EXIT_CODE = 1
 
@@ -57,8 +57,7 @@ class AlertResult(BaseModel):
         elif self.status == "noise":
             details.append("its condition already holds in the steady phase")
         elif self.pending_s is not None:
-            pending, needed = map(format_minutes_seconds, (self.pending_s, self.for_s))
-            details.append(f"for {pending} of {needed} minutes")
+            details.append(f"for {self.pending_s:,.0f} s of its {self.for_s:,.0f} s")
 
         if self.error:
             details.append(f"{self.source} failed: {self.error}")

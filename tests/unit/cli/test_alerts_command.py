@@ -138,6 +138,18 @@ def test_a_wrong_expression_is_named_with_its_file_and_line(lab, cascade, tmp_pa
     assert "unknown function" in answer.text
 
 
+@needs_prometheus
+def test_a_range_does_not_see_the_samples_before_the_first_sizing(tmp_path):
+    run = histories.store(
+        with_scrapes(histories.baseline().copy().add(12, "sizing")), tmp_path / "r"
+    )
+    file = rule_file(
+        tmp_path, {"alert": "A", "expr": "min_over_time(timestamp(up)[1h:1s]) % 60 < 12"}
+    )
+
+    assert api.check_alerts(run, rules=file).runs[0].alerts[0].status == "quiet"
+
+
 def test_a_run_without_standard_metrics_says_so(lab, tmp_path):
     answer = lab("alerts", histories.store(histories.baseline().history(), tmp_path / "old"))
 
