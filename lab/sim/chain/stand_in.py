@@ -18,8 +18,12 @@ import numpy as np
 from lab.experiments.rest_of_pool import RestOfPool
 from lab.sim.chain.lifecycle import PodEvent, PodTransition
 from lab.sim.chain.platform import Platform
-from lab.sim.chain.server_list import LAN, MESSAGE_CORE_S, ServerList
+from lab.sim.chain.server_list import LAN, ServerList
 from lab.sim.formulas import push_pull_interval_ms
+
+AGENT_MESSAGE_CORE_S = 400e-6
+"""An agent handles a message, and gossips it on. On a full node of `cascade`, that took at least
+300 microseconds. The value is fitted so that three flooded nodes take the other two down."""
 
 END_OF_WAITING = (PodEvent.RUNNING, PodEvent.EVICTING, PodEvent.TERMINATING, PodEvent.DELETED)
 
@@ -64,7 +68,8 @@ class StandIn:
         joining = [member for member in arrivals if int(share * (member + 1)) > int(share * member)]
         self.server.simulate_second(arrivals, suspects, deaths, joining)
         self._push_pull_if_due()
-        self.agent_demand_cores = MESSAGE_CORE_S * (len(arrivals) + len(suspects) + len(deaths))
+        messages = len(arrivals) + len(suspects) + len(deaths)
+        self.agent_demand_cores = AGENT_MESSAGE_CORE_S * messages
         self._last_deaths = len(deaths)
 
     def count_phantoms(self) -> int:
