@@ -40,7 +40,7 @@ def find_shortfalls(history: History, times: RunTimes) -> list[Shortfall]:
     """Return the shortfalls of all injected faults, in the order of their injection."""
     shortfalls: list[Shortfall] = []
     for fault in history.faults:
-        if fault.is_remedy or "injected" not in fault.changes:
+        if "injected" not in fault.changes:
             continue
 
         if plan := _find_plan(history, fault):
@@ -88,24 +88,11 @@ def _describe_missed_packets(fault: InjectedFault) -> str | None:
 
 def _find_plan(history: History, fault: InjectedFault) -> FaultPlan | None:
     """Return the experiment's entry for an injected fault. The fault's number is its index."""
-    if fault.number is None:  # Older and simulated histories do not number their faults.
-        return _find_plan_by_order(history, fault)
-
     entries = history.experiment.faults
-    if fault.number < len(entries) and entries[fault.number].fault == fault.name:
-        return _parse_plan(entries[fault.number])
+    number = fault.number
+    if number is not None and number < len(entries) and entries[number].fault == fault.name:
+        return _parse_plan(entries[number])
     return None
-
-
-def _find_plan_by_order(history: History, fault: InjectedFault) -> FaultPlan | None:
-    """Pair the first injection of a name with the earliest plan of that name, and so on."""
-    entries = [entry for entry in history.experiment.faults if entry.fault == fault.name]
-    plans = [plan for plan in map(_parse_plan, entries) if plan]
-    plans.sort(key=lambda plan: plan.inject_at_s)
-
-    namesakes = [injected for injected in history.faults if injected.name == fault.name]
-    position = sum(namesake.opened_s < fault.opened_s for namesake in namesakes)
-    return plans[position] if position < len(plans) else None
 
 
 def _parse_plan(entry: StoredFault) -> FaultPlan | None:

@@ -96,8 +96,8 @@ def _last_heal_s(history: History) -> float | None:
     if begins_s:
         return max(begins_s)
 
-    healed = [fault for fault in history.faults if "healed" in fault.changes]
-    return max((fault.healed_s for fault in healed if not fault.is_remedy), default=None)
+    healed_s = [fault.healed_s for fault in history.faults if "healed" in fault.changes]
+    return max(healed_s, default=None)
 
 
 def _flood_end_s(history: History) -> float | None:

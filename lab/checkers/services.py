@@ -74,8 +74,8 @@ def _unplanned_exits(history: History) -> Iterator[Event]:
 
 
 def _redeployment_times_s(history: History) -> list[float]:
-    """Return when a remedy or an action restarted all of Consul's servers, in order of time."""
-    times_s = [fault.opened_s for fault in history.faults_with(Effect.SERVERS_RESTARTED)]
+    """Return when an action restarted all of Consul's servers, in order of time."""
+    times_s = []
     for result in action_results(history):
         action_class = OPERATOR_ACTIONS.get(result.action)
         if action_class and action_class.restarts_consul and result.started_at_s is not None:

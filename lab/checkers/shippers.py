@@ -10,7 +10,7 @@ lines went, in total and in one `_Row` for each measured shipper. The counts add
 
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
-from typing import Any, NamedTuple, TypedDict, cast
+from typing import Any, NamedTuple, TypedDict
 
 from pydantic import Field
 
@@ -24,7 +24,6 @@ from lab.checkers.series import (
     steady_values,
     timed_values,
 )
-from lab.history import older
 from lab.history.event_fields import COUNT_FIELDS
 from lab.history.history import History
 from lab.history.pod_changes import is_eviction
@@ -37,7 +36,7 @@ MissingPeriod = tuple[float, float, float]
 
 
 class _Row(TypedDict):
-    """Holds one shipper's counts of lines. `_read_row` adds the keys that older ones lack."""
+    """Holds one shipper's counts of lines."""
 
     shipper: str
     written: int
@@ -151,8 +150,9 @@ def read_log_accounting(history: History) -> Logs | None:
         return None
 
     counts = {name: int(accounting.get(name) or 0) for name in COUNT_FIELDS["accounting"]}
+    filtered = accounting.get("filtered")
     return Logs(
-        lost=_count_lost(counts), filtered=older.filtered_lines(accounting.fields), **counts
+        lost=_count_lost(counts), filtered=filtered if type(filtered) is int else 0, **counts
     )
 
 
@@ -204,13 +204,12 @@ _FIND_WORST_BY_SERIES = {
 
 
 def _shipper_result(
-    stored_row: _Row, counted_at_s: float, history: History, times: RunTimes
+    row: _Row, counted_at_s: float, history: History, times: RunTimes
 ) -> ShipperResult:
     missing_periods = [
         (round(counted_at_s - begin_ago_s, 1), round(counted_at_s - end_ago_s, 1), share)
-        for begin_ago_s, end_ago_s, share in stored_row["missing_periods"]
+        for begin_ago_s, end_ago_s, share in row["missing_periods"]
     ]
-    row = _read_row(stored_row, counted_at_s, history, times)
     name = row["shipper"]
 
     had_evictions = any(is_eviction(event) for event in history.events_of("pod"))
@@ -221,9 +220,9 @@ def _shipper_result(
         delivered=row["delivered"],
         lost=_count_lost(row),
         backlog=row["backlog"],
-        evicted=row["unsent_at_pod_end"] if had_evictions else 0,
-        stuck=row["stuck"],
-        filtered=row["filtered"],
+        evicted=row.get("unsent_at_pod_end", 0) if had_evictions else 0,
+        stuck=row.get("stuck", False),
+        filtered=row.get("filtered", 0),
         duplicates=row["duplicates"],
         memory_bytes_max=peak_value(history.samples("shipper_memory_bytes", name)),
         disk_bytes_max=peak_value(history.samples("shipper_disk_bytes", name)),
@@ -261,7 +260,7 @@ def _measure_catch_up(row: _Row, history: History, times: RunTimes) -> _CatchUp:
 
     # The undelivered lines include those that will never come, so the threshold must too.
     undelivered = history.samples("shipper_undelivered_lines", row["shipper"])
-    never_coming = row["dropped"] + row["unaccounted"] + row["filtered"]
+    never_coming = row["dropped"] + row["unaccounted"] + row.get("filtered", 0)
     normal_lines = never_coming + steady_peak(undelivered, times) + NORMAL_LAG_S * lines_per_s
 
     lags = timed_values(samples_between(undelivered, returned_s, times.end_s))
@@ -272,15 +271,3 @@ def _measure_catch_up(row: _Row, history: History, times: RunTimes) -> _CatchUp:
         observed_s=round(times.end_s - returned_s, 1),
         peak_cores=peak_value(samples_between(cores, returned_s, times.end_s)),
     )
-
-
-def _read_row(stored: _Row, counted_at_s: float, history: History, times: RunTimes) -> _Row:
-    pod_events = list(history.events_of("pod"))
-    evicted_at_s = {event["pod"]: event.at_s for event in pod_events if is_eviction(event)}
-    deleted_pods = {event["pod"] for event in pod_events if event["change"] == "deleted"}
-    undelivered = history.samples("shipper_undelivered_lines", stored["shipper"])
-
-    row = older.upgrade_shipper_row(
-        stored, counted_at_s, evicted_at_s, deleted_pods, undelivered, times.end_s
-    )
-    return cast("_Row", row)

@@ -2,7 +2,7 @@
 
 A history stores each reason twice: as text for people, and as a `ReasonCode` for the verdict, which
 must not depend on the wording. Some reasons come without a code: a library's error message, the
-reading of a user's probe, or any reason in an older history. Their code is derived from the text.
+reading of a user's probe, or a reason of the simulator. Their code is derived from the text.
 """
 
 import functools

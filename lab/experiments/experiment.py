@@ -27,6 +27,7 @@ class LoadRecord:
     origins: Mapping[Location, str] = field(default_factory=dict, compare=False)
     overridden: tuple[Location, ...] = field(default=(), compare=False)
     notices: tuple[str, ...] = field(default=(), compare=False)
+    fixes: tuple[str, ...] = field(default=(), compare=False)  # The names given to `--fix`
 
 
 class Experiment(ExperimentFields):

@@ -35,9 +35,6 @@ class Effect(StrEnum):
     LEADER_KILLED = "leader-killed"
     """The leader of Consul's servers exits once."""
 
-    SERVERS_RESTARTED = "servers-restarted"
-    """Each of Consul's servers exits once."""
-
 
 NODE_LOSSES = frozenset({Effect.NODES_STOPPED, Effect.KUBELETS_FROZEN})
 """If a fault has one of these effects, Kubernetes must mark its nodes NotReady."""

@@ -41,21 +41,15 @@ class Event:
     @property
     def reason_code(self) -> str:
         """Return the `ReasonCode` of a sample or of a recovery event."""
-        stored_code: str | None = self.get("reason_code")
-        if stored_code:
-            return stored_code
-
-        # Older histories have only the text, which a recovery event calls its state.
-        reason = self.get("reason") or self.get("state") or ""
-        return code_of(str(reason))
+        return self.get("reason_code") or code_of(str(self.get("reason") or ""))
 
 
 @dataclass(slots=True, unsafe_hash=True)
 class Sample:
     """Holds one value of a series, or None and the reason why the value is missing.
 
-    A missing value is neither zero nor healthy. Older and simulated histories have a reason only as
-    text, so read the properties instead of the fields that begin with "stored".
+    A missing value is neither zero nor healthy. Simulated and computed samples have a reason only
+    as text, so read the properties instead of the fields that begin with "stored".
 
     Args:
         at_s: the start of the probe's *tick*, which is one call of the probe.

@@ -90,12 +90,6 @@ class StoredFault(LenientModel):
     fault: str
 
 
-class StoredRemedy(LenientModel):
-    """Names a remedy. Only the remedy's own class knows its other settings."""
-
-    remedy: str
-
-
 class StoredStep(LenientModel):
     """Names the action of one step in the runbook, and its trigger."""
 
@@ -130,7 +124,6 @@ class StoredExperiment(LenientModel):
     clusters: StoredClusters = StoredClusters()
 
     faults: list[StoredFault] = Field(default_factory=list)
-    remedies: list[StoredRemedy] = Field(default_factory=list)
     runbook: list[StoredStep] = Field(default_factory=list)
 
     limits: list[Limit] = Field(default_factory=list)

@@ -6,16 +6,17 @@ faults that overlap are mixed in the history.
 """
 
 import math
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.faults.table import FAULTS
 from lab.history.events import Event
 
 
 @dataclass(slots=True)
 class InjectedFault:
-    """Describes one injection of a fault or remedy.
+    """Describes one injection of a fault.
 
     Times are on the run clock, and are infinite for what did not happen.
 
@@ -23,9 +24,7 @@ class InjectedFault:
         name: the fault's name in the experiment.
         effects: what the fault does on purpose, as values of `lab.faults.effects.Effect`.
         nodes: the nodes that the fault hit, or none if it is not aimed at nodes.
-        is_remedy: whether it helps the platform instead of damaging it.
-        number: its index among the experiment's faults and remedies, or None in an older or
-            simulated history.
+        number: its index among the experiment's faults, or None if the experiment lacks it.
         changes: the first time of each change, as in {"open": 30.0, "injected": 30.1}.
         heal_seq: the `seq` of the event that records the heal.
         pods: the time at which each pod was hit.
@@ -37,7 +36,6 @@ class InjectedFault:
     name: str
     effects: frozenset[str]
     nodes: list[str]
-    is_remedy: bool
     number: int | None = None
     changes: dict[str, float] = field(default_factory=dict)
     heal_seq: int | None = None
@@ -62,27 +60,16 @@ class InjectedFault:
         return self.changes.get("healed", math.inf)
 
 
-def join_fault_events(
-    events: Iterable[Event], fill_in: Callable[[str, int], Mapping[str, Any]]
-) -> list[InjectedFault]:
-    """Return the faults in the order of their injection.
-
-    If a fault's first event does not record its effects and nodes, `fill_in` returns them. It gets
-    the fault's name, and the number of earlier injections with that name.
-    """
+def join_fault_events(events: Iterable[Event]) -> list[InjectedFault]:
+    """Return the faults in the order of their injection."""
     faults: list[InjectedFault] = []
     latest: dict[tuple[str, int | None], InjectedFault] = {}
 
     for event in events:
-        # Events without a number are joined by name alone, because such faults never overlapped.
-        name = event["fault"]
-        key = (name, event.get("number"))
-
+        name, number = key = (event["fault"], event.get("number"))
         if key not in latest or _begins_next_injection(event, latest[key]):
-            declared = event.fields
-            if "effects" not in declared:
-                declared = fill_in(name, sum(fault.name == name for fault in faults))
-            latest[key] = _new_fault(event, declared)
+            effects = frozenset(event.get("effects", ()))
+            latest[key] = InjectedFault(name, effects, list(event.get("nodes", ())), number)
             faults.append(latest[key])
 
         _add_change(latest[key], event)
@@ -95,16 +82,6 @@ def _begins_next_injection(event: Event, fault: InjectedFault) -> bool:
     if change not in ("open", "injected"):
         return False
     return change in fault.changes or "injected" in fault.changes
-
-
-def _new_fault(first_event: Event, declared: Mapping[str, Any]) -> InjectedFault:
-    return InjectedFault(
-        name=first_event["fault"],
-        effects=frozenset(declared["effects"]),
-        nodes=list(declared.get("nodes", ())),
-        is_remedy=bool(declared.get("is_remedy")),
-        number=first_event.get("number"),
-    )
 
 
 def _add_change(fault: InjectedFault, event: Event) -> None:
@@ -120,3 +97,27 @@ def _add_change(fault: InjectedFault, event: Event) -> None:
         fault.heal_seq = event.seq
         fault.measured = event.get("measured") or {}
         fault.problem = str(event.get("problem") or "")
+
+
+def declared_fields(
+    name: object, settings: Mapping[str, Any], app_nodes: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Return the `history_fields` of a stored experiment's fault, which may not be injected yet.
+
+    Another version of the lab may have written the settings. So unknown ones are dropped, as are
+    those of a wrong type that have a default. An unknown or damaged fault has no effects.
+    """
+    fault_class = FAULTS.get(str(name))
+    if fault_class is None:
+        return {"effects": []}
+
+    usable = {}
+    for key in settings.keys() & fault_class.model_fields.keys():
+        known = fault_class.model_fields[key]
+        if known.is_required() or type(settings[key]) in (type(known.default), known.annotation):
+            usable[key] = settings[key]
+
+    try:
+        return fault_class.model_construct(**usable).history_fields(app_nodes)
+    except (AttributeError, KeyError):  # The effects depend on a missing or damaged setting.
+        return {"effects": []}

@@ -11,11 +11,10 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, ValidationError
 
 from lab.core.errors import Refused
-from lab.history import older
 from lab.history.experiment import LenientModel, StoredExperiment
 
-FORMAT = 1
-"""The lab writes and reads this format of history. A header that names no format has format 1."""
+FORMAT = 2
+"""The lab writes this format of history, and upgrades the one before it."""
 
 _SECTIONS_WITHOUT_DEFAULT = {"clusters", "neighbour", "limits", "runbook"}
 """These sections of the experiment are not added to a header that lacks them."""
@@ -32,6 +31,8 @@ class _Header(LenientModel):
 
     experiment: StoredExperiment
     settings: dict[str, Any] | None = None
+    fixes: list[str] | None = None
+    probes: list[str] | None = None
     versions: dict[str, Any] | None = None
     host: dict[str, Any] | None = None
     git: dict[str, Any] | None = None
@@ -45,7 +46,6 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     Raises:
         Refused: the header is damaged, or from a newer lab. The message calls the history `name`.
     """
-    fields = older.upgrade_header(fields)
     header = _validate(fields, name)
 
     written = fields["experiment"]
@@ -58,14 +58,17 @@ def complete_header(fields: Mapping[str, Any], name: str) -> dict[str, Any]:
     return {**fields, "experiment": experiment}
 
 
-def _validate(fields: Mapping[str, Any], name: str) -> _Header:
-    what = f"read {name}"
-
+def require_known_format(fields: Mapping[str, Any], what: str) -> None:
+    """Refuse the first event of a history that a newer lab has written."""
     stored_format = fields.get("format", FORMAT)
     if stored_format != FORMAT:
-        cause = f"it has format {stored_format}; this lab reads format {FORMAT}"
+        cause = f"it has format {stored_format}; this lab reads formats up to {FORMAT}"
         raise Refused(what, cause, "install a newer lab")
 
+
+def _validate(fields: Mapping[str, Any], name: str) -> _Header:
+    what = f"read {name}"
+    require_known_format(fields, what)
     try:
         return _Header.model_validate(dict(fields))
     except ValidationError as error:

@@ -6,7 +6,7 @@ it alone. Its first event, the *header*, describes the run. Most others are samp
     {"seq":57,"at_s":12.5,"kind":"sample","cause":3,"series":"pods_running","target":"","value":25}
 """
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
@@ -16,10 +16,10 @@ from typing import Any
 
 from lab.core.errors import Refused
 from lab.core.series import find_series
-from lab.history import older
 from lab.history.events import Event, Sample, sample_of
 from lab.history.experiment import StoredExperiment
 from lab.history.faults import InjectedFault, join_fault_events
+from lab.history.format_1 import Upgrader
 from lab.history.header import complete_header
 from lab.history.reader import parse_event, read_events
 from lab.history.sizing import SizingRecord
@@ -42,6 +42,7 @@ class History:
         self._name = name
         self._events_by_kind: dict[str, list[Event]] = {}
         self._samples_by_series: dict[str, dict[str, list[Sample]]] = {}
+        self._upgrader = Upgrader()
         self.extend(events)
 
     @classmethod
@@ -51,6 +52,7 @@ class History:
 
     def extend(self, events: Sequence[Event]) -> None:
         """Append the new events of a run in progress."""
+        events = self._upgrader.upgrade(events)
         self.events += events
         self._clear_cached("faults")
 
@@ -118,10 +120,10 @@ class History:
 
     @property
     def probes(self) -> frozenset[str]:
-        """Return the names of the probes that ran."""
+        """Return the names of the probes that ran. A simulated run has them in its header."""
         recorded = self.first_event("probes")
         if recorded is None:
-            return older.assumed_probes(self.header.fields, self.experiment)
+            return frozenset(self.header.get("probes", ()))
         return frozenset(recorded.get("names", ()))
 
     def should_have(self, series: str) -> bool:
@@ -213,13 +215,8 @@ class History:
 
     @cached_property
     def faults(self) -> list[InjectedFault]:
-        """Return the faults and remedies in the order of their injection."""
-        app_nodes = self.targets("log_backlog_bytes")
-
-        def fill_in(name: str, earlier_injections: int) -> Mapping[str, Any]:
-            return older.fault_fields(self.experiment, app_nodes, name, earlier_injections)
-
-        return join_fault_events(self.events_of("fault"), fill_in)
+        """Return the faults in the order of their injection."""
+        return join_fault_events(self.events_of("fault"))
 
     def faults_with(self, *effects: str) -> list[InjectedFault]:
         """Return the faults that have at least one of these effects."""

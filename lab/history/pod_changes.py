@@ -122,7 +122,7 @@ def _deliberate_cause(
 
 
 def _first_scaling_s(history: History) -> float:
-    """Return when the first fault, remedy or action began that scales the app, or infinity."""
+    """Return when the first fault or action began that scales the app, or infinity."""
     scaling_actions = {name for name, action in OPERATOR_ACTIONS.items() if action.scales_app}
 
     actions = history.events_of("action")

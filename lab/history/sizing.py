@@ -5,7 +5,6 @@ node's use at rest. The history stores the record among the settings with which 
 ended (docs/developing/sizing.md).
 """
 
-import json
 from collections.abc import Mapping
 from dataclasses import astuple, dataclass
 from pathlib import Path
@@ -16,7 +15,8 @@ from pydantic import BaseModel, ValidationError
 from lab.core.formatting import number
 from lab.core.nodes import pods_weight_ratio
 from lab.core.stored import open_stored
-from lab.history import older
+from lab.history.format_1 import Upgrader
+from lab.history.reader import parse_event
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +74,7 @@ class NodeLimits(BaseModel, frozen=True):
 class MachineCheck(BaseModel, frozen=True):
     """Holds the limits as they were read back from the cgroups.
 
-    Only older histories have the last two fields, on the kubelet's share of CPU on a full node.
+    The last two fields are the kubelet's share of CPU on a full node, if the run measured that.
     """
 
     nodes: dict[str, NodeLimits] = {}
@@ -118,12 +118,11 @@ class SizingRecord(BaseModel, frozen=True):
         """Return the pods' CPU weight as a multiple of the kubelet's, if the weights were read."""
         if not self.cpu_weights:
             return None
-        return pods_weight_ratio(older.competing_weights(self.cpu_weights))
+        return pods_weight_ratio(self.cpu_weights)
 
     @classmethod
     def from_settings(cls, settings: Mapping[str, Any]) -> Self:
         """Read the record from a history's settings. A damaged field counts as missing."""
-        settings = older.upgrade_sizing(settings)
         try:
             return cls.model_validate(settings)
         except ValidationError as error:
@@ -139,19 +138,23 @@ class SizingRecord(BaseModel, frozen=True):
 def read_sizing(history_file: Path) -> tuple[SizingRecord, float]:
     """Return a stored run's record, and the end of its steady phase or else 0.
 
-    Unlike `History.read`, this parses only the phases, and stops after the steady one.
+    Unlike `History.read`, this parses only the header and the phases up to the steady one.
     """
     settings: dict[str, Any] = {}
     steady_end_s = 0.0
 
+    upgrader = Upgrader()
     with open_stored(history_file) as file:
-        for line in file:
-            if b'"phase"' not in line:
+        for number, line in enumerate(file):
+            if number > 0 and b'"phase"' not in line:
                 continue
-            event = json.loads(line)
+            (event,) = upgrader.upgrade([parse_event(line)])
+            if event.kind != "phase":
+                continue
+
             settings = event.get("settings") or settings
-            if event.get("phase") == "steady" and event.get("state") == "end":
-                steady_end_s = event.get("at_s", 0.0)
+            if (event["phase"], event["state"]) == ("steady", "end"):
+                steady_end_s = event.at_s
                 break
 
     return SizingRecord.from_settings(settings), steady_end_s

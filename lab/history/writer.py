@@ -59,6 +59,8 @@ class HistoryWriter:
         with self._lock:
             if at_s is None:
                 at_s = self.now_s()
+            if self._next_seq == 0:
+                fields = {"format": FORMAT, **fields}
             event = Event(self._next_seq, round(at_s, 4), kind, cause, fields)
 
             self._write_line(_encode_line(event), sync=sync)
@@ -96,7 +98,5 @@ class HistoryWriter:
 
 def _encode_line(event: Event) -> bytes:
     line = {"seq": event.seq, "at_s": event.at_s, "kind": event.kind, "cause": event.cause}
-    if event.seq == 0:
-        line["format"] = FORMAT
     line.update(event.fields)
     return (_encode_json(line) + "\n").encode()

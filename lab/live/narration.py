@@ -76,7 +76,7 @@ def _leaves_nothing_to_heal(name: str) -> bool:
 def _fault_settings(event: Event, run: RunState) -> Mapping[str, Any]:
     """Return the experiment's entry for the event's fault, or an empty one if it is unknown."""
     faults: Sequence[Mapping[str, Any]] = run.experiment.get("faults", ())
-    index = event.get("number")  # Older histories do not have it.
+    index = event.get("number")
     if isinstance(index, int) and 0 <= index < len(faults):
         return faults[index]
     return {}

@@ -222,7 +222,7 @@ _DELAY_FIGURES = (
 )
 
 COST_FIGURES = (*_DELAY_FIGURES, LOST_LINES_FIGURE, WAITING_LINES_FIGURE, BACKLOG_GROWTH_FIGURE)
-"""A remedy could make these figures worse."""
+"""A fix or an action could make these figures worse."""
 
 SYSTEM_CPU_FIGURE = Figure(
     title="CPU of kubelet and runtime, lowest share of their use at rest",

@@ -1,7 +1,6 @@
 """Reads the folder of a stored run and judges its history, without writing any file."""
 
 import os
-import re
 from collections.abc import Mapping
 from pathlib import Path, PurePath
 from shlex import quote
@@ -14,7 +13,6 @@ from lab.core.errors import Refused
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.requests import LoadRequest, find_requests, read_requests
 from lab.core.stored import find_stored, open_stored, subfolders_with_file
-from lab.history.header import complete_header
 from lab.history.history import HISTORY_FILE, History, parse_event
 
 STUDY_PAGES = {"edge.html": "an edge search", "sweep.html": "a sweep"}
@@ -61,16 +59,15 @@ def read_header(folder: Path) -> dict[str, Any]:
         advice = "restore the file, or make it readable"
         raise Refused(f"read the history {path}", cause, advice) from error
 
-    return complete_header(header.fields, f"the history {path}")
+    return dict(History([header], f"the history {path}").header.fields)
 
 
 def name_run(header: Mapping[str, Any]) -> str:
     """Return what a run was, such as "cascade with kubelet-weight (simulated)"."""
     name: str = header["experiment"]["name"]
 
-    arguments = re.findall(r" --fix[ =]('[^']+'|\S+)", str(header.get("command", "")))
     # Of a fix that is given as a path, only the last part is kept.
-    fixes = [PurePath(argument.strip("'")).name or argument for argument in arguments]
+    fixes = [PurePath(fix).name or fix for fix in header.get("fixes") or ()]
     if fixes:
         name += f" with {join_with_and(fixes)}"
     if header.get("world") == "simulated":

@@ -181,6 +181,7 @@ def _record_start(
         "experiment": request.experiment.model_dump(mode="json"),
         "seed": request.experiment.seed,
         "command": request.command,
+        "fixes": list(request.experiment.load_record.fixes),
         "git": dict(request.git or {}),
         "started_utc": clock.utc().isoformat(timespec="seconds"),
     }

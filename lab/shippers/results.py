@@ -25,10 +25,7 @@ from pydantic import (
     NonNegativeInt,
     PositiveFloat,
     PositiveInt,
-    model_validator,
 )
-
-from lab.history.older import upgrade_scenario
 
 PLAN_EVENT = "shipper_test"
 LINES_EVENT = "lines"
@@ -133,11 +130,6 @@ class PlannedScenario(_Stored):
     worst_case: str = ""
     needs_speed: bool = False
     copy_of: str = ""
-
-    @model_validator(mode="before")
-    @classmethod
-    def _upgrade(cls, fields: Any) -> Any:
-        return upgrade_scenario(fields)
 
     @property
     def base_name(self) -> str:

@@ -110,4 +110,4 @@ def _read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
 def _caps_and_use(record: SizingRecord) -> dict[str, object]:
     if record.sizing:
         return record.sizing.model_dump(exclude_none=True, exclude_unset=True)
-    return asdict(record.caps) if record.caps else {}  # An older history has only the caps.
+    return asdict(record.caps) if record.caps else {}  # A run may have stored only its caps.

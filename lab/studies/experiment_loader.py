@@ -15,9 +15,11 @@ from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.experiments.load import ExperimentSource, is_builtin, load_experiment
 from lab.experiments.overrides import overridden_by, parse_override
-from lab.history.older import RENAMED_EXPERIMENTS
 from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, has_finished_run
 from lab.studies.sweep.plan import StudyPlan, Variant
+
+RENAMED_EXPERIMENTS = {"ordered-flood": "log-burst"}
+"""A stored study may name its built-in experiment by one of these keys."""
 
 Settings = tuple[str, ...]
 """The `FIELD=VALUE` settings of a *variant*, one of the configurations that a study compares."""

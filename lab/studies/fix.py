@@ -7,7 +7,7 @@ A *fix* is a change that should prevent the platform's collapse. Its run is comp
 import os
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Self
 
@@ -65,7 +65,9 @@ class FixTest:
 
         for name in names:
             refuse_without_effect(unfixed, name)
-        return cls(tuple(names), fixed, unfixed)
+
+        record = replace(fixed.load_record, fixes=tuple(names))
+        return cls(tuple(names), fixed.with_load_record(record), unfixed)
 
     def describe_changes(self) -> list[str]:
         """Return a sentence for each fix that says what it changes."""

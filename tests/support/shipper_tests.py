@@ -61,6 +61,14 @@ def outcome(*, happened=True, **counts):
     )
 
 
+HARDER = {
+    "short-lived-pods": {"worst_case": "The lab removes logs early.", "needs_speed": True},
+    "deleted-pods": {"worst_case": "The lab removes logs early."},
+    "backlog": {"worst_case": "The lab rotates the log often.", "needs_speed": True},
+}
+"""The lab makes these scenarios harder than they usually are."""
+
+
 def store(
     folder: Path,
     outcomes,
@@ -77,7 +85,7 @@ def store(
     """
     folder.mkdir(exist_ok=True)
     scenarios = [
-        PlannedScenario(name=name, title=f"This is {name}", round=place + 1)
+        PlannedScenario(name=name, title=f"This is {name}", round=place + 1, **HARDER.get(name, {}))
         for place, name in enumerate(outcomes)
     ]
     plan = Plan(

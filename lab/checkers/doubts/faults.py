@@ -1,8 +1,8 @@
-"""Checks whether faults, remedies and an operator's actions did what the experiment planned.
+"""Checks whether faults and an operator's actions did what the experiment planned.
 
 A platform that holds proves nothing if the fault never acted. So the lab measures the effect of
-everything that it injects, and then records it as "witnessed". A *remedy* is a countermeasure,
-which the history records like a fault. A *runbook* lists the operator's actions.
+everything that it injects, and then records it as "witnessed". A *runbook* lists the operator's
+actions.
 
 Each public function yields a `Finding` for every reason to distrust the run, and its docstring is
 printed in the manual. For example, `pass_scope=ALL_RESULTS` changes every result that showed no
@@ -27,25 +27,18 @@ few seconds of its start."""
 
 
 def no_effect(run: MeasuredRun) -> Iterator[Finding]:
-    """A fault or a remedy had no effect, or its effect could not be measured.
+    """A fault had no effect, or its effect could not be measured.
 
-    It could explain quiet results, or failures after the remedy.
+    It could explain quiet results.
     """
     # The names are counted, because an experiment can plan the same fault several times.
-    injections = run.history.faults  # These include the remedies.
+    injections = run.history.faults
     witnessed = Counter(entry.name for entry in injections if "witnessed" in entry.changes)
     planned_faults = Counter(entry.fault for entry in run.history.experiment.faults)
-    planned_remedies = Counter(entry.remedy for entry in run.history.experiment.remedies)
 
     for name in sorted(planned_faults - witnessed):
         reason = f"fault {name} had no visible effect, so the quiet links prove nothing"
         yield Finding(reason, pass_scope=ALL_RESULTS)
-
-    for name in sorted(planned_remedies - witnessed):
-        starts_s = [entry.opened_s for entry in injections if entry.name == name]
-        started_s = min(starts_s, default=run.times.end_s)
-        reason = f"remedy {name} had no visible effect, so this run proves nothing about it"
-        yield Finding(reason, failure_scope=Scope(periods_s=since(started_s)))
 
     for injection in injections:
         if injection.problem:  # The measurement failed, so the effect is unknown.

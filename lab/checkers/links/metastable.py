@@ -275,8 +275,8 @@ def first_failure_s(links: Sequence[LinkResult]) -> float | None:
 
 
 def had_fault(history: History) -> bool:
-    """Return whether a fault was injected. Countermeasures are recorded alike, but do not count."""
-    return any(not fault.is_remedy for fault in history.faults)
+    """Return whether a fault was injected."""
+    return bool(history.faults)
 
 
 LINK = Link(

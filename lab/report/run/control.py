@@ -115,9 +115,7 @@ def _could_be_control(candidate: Header, run: Header) -> bool:
         if not _settings_agree(run["experiment"].get(group), experiment.get(group)):
             return False
 
-    if experiment["faults"] or experiment["remedies"]:
-        return False
-    if experiment.get("runbook") or experiment.get("hold"):
+    if experiment["faults"] or experiment.get("runbook") or experiment.get("hold"):
         return False
     return candidate.get("world") == run.get("world") and _server(candidate) == _server(run)
 

@@ -28,8 +28,8 @@ from lab.checkers.series import Series, peak_value, present_values, samples_betw
 from lab.core.reasons import ReasonCode
 from lab.core.series import TIMED_OUT_MS
 from lab.faults.effects import Effect
+from lab.history.faults import declared_fields
 from lab.history.history import Event, Sample
-from lab.history.older import declared_fields
 from lab.report.events import describe_event
 from lab.report.run.serving_pods import ServingPods
 

@@ -9,7 +9,7 @@ from typing import TypeVar
 from pydantic import BaseModel, ValidationError
 
 from lab.core.errors import Refused
-from lab.history.header import FORMAT
+from lab.history.header import require_known_format
 from lab.history.history import HISTORY_FILE, Event, History
 from lab.shippers import results
 from lab.shippers.results import LinesSample, Mark, Plan, ShipperTest, Status
@@ -65,10 +65,7 @@ def _checked_plan_event(history: History) -> Event:
     if opening is None:
         raise Refused(_ACTION, "its history has no opening event", _RESTORE_ADVICE)
 
-    file_format = opening.get("format", FORMAT)
-    if file_format != FORMAT:
-        cause = f"it has format {file_format}; this lab reads format {FORMAT}"
-        raise Refused(_ACTION, cause, "install a newer lab")
+    require_known_format(opening.fields, _ACTION)
     return opening
 
 

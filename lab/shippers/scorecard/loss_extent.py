@@ -77,7 +77,7 @@ def describe_extent(test: ShipperTest, planned: PlannedScenario, count: Count) -
 
     # The pods of these steps write at another rate, so their lines cannot be turned into seconds.
     adds_pods = "delete-pods" in planned.steps or "run-short-lived-pods" in planned.steps
-    if adds_pods or scenario == "deleted-pods":  # Older histories store no steps.
+    if adds_pods or scenario == "deleted-pods":
         return "all that deleted pods wrote in the outage" if _lost_deleted(planned, count) else ""
 
     return _describe_loss_in_outages(test, planned, loss)

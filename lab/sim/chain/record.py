@@ -5,12 +5,13 @@ on containers, so that the same checkers can judge it. Phases and faults are kno
 they are all recorded at the start, and the events are sorted at the end.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from operator import attrgetter
 from typing import Any, NamedTuple
 
 from lab.experiments.experiment import Experiment
+from lab.history.header import FORMAT
 from lab.history.history import Event
 from lab.sim.chain.plan import PlannedFault, RunPlan
 from lab.sim.chain.platform import Platform
@@ -93,7 +94,10 @@ def record_run_start(
     events.add(
         0.0,
         "run",
+        format=FORMAT,
         experiment=experiment.model_dump(mode="json"),
+        fixes=list(experiment.load_record.fixes),
+        probes=_simulated_probes(experiment),
         seed=experiment.seed,
         world="simulated",
         settings=_describe_settings(plan, platform),
@@ -104,8 +108,8 @@ def record_run_start(
         events.add(phase.begin_s, "phase", phase=phase.name, state="begin")
         events.add(phase.end_s, "phase", phase=phase.name, state="end")
     _record_load_profiles(events, plan)
-    for planned in plan.faults:
-        _record_fault(events, planned)
+    for number, planned in enumerate(plan.faults):
+        _record_fault(events, number, planned, platform.nodes.names)
 
     for node in platform.nodes.names:
         events.add(INITIAL_STATE_AT_S, "node", node=node, ready="True")
@@ -128,6 +132,15 @@ def record_run_end(events: EventCollector, plan: RunPlan, platform: Platform) ->
     events.add(end_s, "accounting", **_count_log_lines(platform), unaccounted=0, duplicates=0)
     events.add(end_s, "lab", cpu_cores_mean=None, samples=events.sample_count, samples_late=0)
     events.add(end_s, "end", status="completed", reason="")
+
+
+def _simulated_probes(experiment: Experiment) -> list[str]:
+    """Return the probes whose series the model writes."""
+    probes = ["nodes", "pods", "node_cpu", "cri", "kafka", "tallies"]
+    if experiment.workload.consul_and_vault:
+        probes += ["gossip", "agent_read_ms", "consul_read_ms", "consul_write_ms"]
+        probes += ["vault", "vault_login", "lb", "lb_answer_ms", "deploys"]
+    return probes
 
 
 def _describe_settings(plan: RunPlan, platform: Platform) -> dict[str, Any]:
@@ -169,7 +182,9 @@ def _record_load_profiles(events: EventCollector, plan: RunPlan) -> None:
     events.add(plan.recovery_begin_s, "locust", change="start", profile="steady")
 
 
-def _record_fault(events: EventCollector, planned: PlannedFault) -> None:
+def _record_fault(
+    events: EventCollector, number: int, planned: PlannedFault, app_nodes: Sequence[str]
+) -> None:
     name = planned.fault.fault  # This field of a fault is its name, such as "pause-broker".
     events.add(planned.inject_s, "step", step=name, state="begin")
     events.add(planned.heal_s, "step", step="release", state="begin")
@@ -182,7 +197,9 @@ def _record_fault(events: EventCollector, planned: PlannedFault) -> None:
         "closed": planned.heal_s,
     }
     for change, at_s in moments_s.items():
-        events.add(at_s, "fault", fault=name, target="simulator", change=change)
+        fields = planned.fault.history_fields(app_nodes) if change == "open" else {}
+        fields |= {"fault": name, "target": "simulator", "change": change, "number": number}
+        events.add(at_s, "fault", **fields)
 
 
 def _count_log_lines(platform: Platform) -> dict[str, int]:

@@ -19,7 +19,6 @@ import numpy as np
 from lab.core.errors import Refused
 from lab.core.requests import find_requests, read_requests
 from lab.experiments.model import Shape
-from lab.history import older
 from lab.history.history import HISTORY_FILE, History
 from lab.sim.chain.parameters import system_share_factor
 from lab.sim.fit.windows import Floats, Mask, TimeWindows, WindowedSamples
@@ -169,11 +168,7 @@ def _classify_nodes(windows: TimeWindows, cap_cores: float) -> _NodeClasses:
 def _calibrated_cores(history: History) -> float:
     """Return the CPU use from which the lab set a node's cap, or NaN if the history lacks it."""
     sizing = history.sizing.sizing
-    if sizing:
-        return float(sizing.app_use_cores or np.nan)
-
-    settings = history.prepared_settings or history.header["settings"]
-    return float(older.calibrated_cores(settings) or np.nan)
+    return float((sizing and sizing.app_use_cores) or np.nan)
 
 
 def _renewal_gaps_s(windows: TimeWindows, is_starved: Mask) -> Floats:

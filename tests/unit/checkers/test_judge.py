@@ -151,9 +151,9 @@ def test_a_run_is_as_expected_without_a_warning(story, answer: str) -> None:
             "fault pause-broker had no visible effect",
         ),
         (
-            lambda: cascade().asking(remedies=[{"remedy": "redeploy-agents"}]),
+            lambda: cascade().asking(runbook=[{"action": "new-gossip-key"}]),
             "deviated",
-            "remedy redeploy-agents had no visible effect",
+            "the runbook never started",
         ),
         (
             lambda: cascade().add(295, "lab", samples=1553, samples_late=1280),

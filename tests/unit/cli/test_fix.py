@@ -19,7 +19,6 @@ from lab.core.paths import project
 from lab.experiments.fixes import FIXES
 from lab.experiments.load import load_experiment, read_source
 from lab.history.history import History
-from lab.history.older import is_command_of_fix
 from lab.platform.weights import cpu_weights
 from lab.report.fix_effect import describe_effect
 from lab.runner.folder import write_experiment
@@ -253,23 +252,6 @@ def test_a_fix_must_keep_all_links_of_the_platform_quiet_in_a_run_and_in_a_sweep
     arm = arms_with_fixes(source, [], [], ["slow-eviction"])[1].partition(": ")[2]
     assert FixTest.load(source, [], ["slow-eviction"]).fixed.hypothesis_links == links
     assert load_experiment(source, shlex.split(arm)).hypothesis_links == links
-
-
-@pytest.mark.parametrize(
-    ("options", "is_fix"),
-    [
-        ("--fix rsyslog", True),
-        ("--set kafka.quota=true --set expected.verdict=held --set 'expected.links=[]'", True),
-        (
-            "--set shape.pods_weight=37.5 --set expected.verdict=held --set 'expected.links=[]'",
-            False,
-        ),
-        ("--set outage_s=5 --set expected.verdict=held --set 'expected.links=[]'", False),
-        ("--set 'hypothesis_links=[3]' --fix rsyslog", False),
-    ],
-)
-def test_a_stored_fix_is_recognized_by_its_command(options, is_fix):
-    assert is_command_of_fix(f"lab run cascade {options}") == is_fix
 
 
 def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeypatch):

@@ -124,7 +124,7 @@ def test_the_recorded_fix_applies_as_printed_and_links_to_its_tests(lab: Lab) ->
 
 def test_a_run_of_format_1_keeps_its_verdict() -> None:
     history, verdict = read_and_judge(FORMAT_1)
-    assert "format" not in history.header.fields
+    assert history.header["format"] == 2
     assert (verdict.status, verdict.verdict, verdict.as_expected) == ("completed", "deviated", True)
     assert [link.link for link in verdict.links if link.status == "fired"] == [0, 1, 2, 3, 4, 6]
     assert (verdict.requests.n, verdict.requests.profiles["steady"].latency_ms_p99) == (

@@ -26,7 +26,7 @@ def test_events_carry_number_run_clock_kind_and_cause(path: Path) -> None:
     writer.append("locust", cause=first, change="start")
     writer.close()
     assert History.read(path).events == [
-        Event(0, 0.0, "step", None, {"format": 1, "step": "flood"}),
+        Event(0, 0.0, "step", None, {"format": 2, "step": "flood"}),
         Event(1, 2.5, "locust", 0, {"change": "start"}),
     ]
 
@@ -177,8 +177,8 @@ def test_a_damaged_event_is_named_by_its_line(
 
 
 def test_a_newer_history_is_refused_and_says_so(path: Path) -> None:
-    with pytest.raises(Refused, match="it has format 2; this lab reads format 1"):
-        _ = History.read(written(path, {**RUN, "format": 2})).header
+    with pytest.raises(Refused, match="it has format 3; this lab reads formats up to 2"):
+        _ = History.read(written(path, {**RUN, "format": 3})).header
     newer = {
         **RUN,
         "experiment": {"name": "x", "expected": {"verdict": "held", "links": [], "within_s": 60}},

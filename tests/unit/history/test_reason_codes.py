@@ -64,7 +64,8 @@ def test_a_code_that_the_probe_gives_wins_over_the_text():
     ],
 )
 def test_an_early_stop_is_read_from_its_code_or_its_stored_text(fields, stopped):
-    assert was_stopped_early(History([Event(0, 1.0, "recovery", None, fields)])) is stopped
+    events = [Event(0, 0.0, "run", None, {"format": 1}), Event(1, 1.0, "recovery", None, fields)]
+    assert was_stopped_early(History(events)) is stopped
 
 
 @pytest.mark.parametrize(

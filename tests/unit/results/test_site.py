@@ -265,7 +265,7 @@ def test_damaged_folders_are_listed_with_a_reason_and_do_not_affect_others(
     os.utime(latin / HISTORY_FILE, (NOW_S - 3600, NOW_S - 3600))
     page = site.answer("/").body.decode()
     assert page.count("cannot be read:") == 3
-    assert "it has format 99; this lab reads format 1" in page
+    assert "it has format 99; this lab reads formats up to 2" in page
     addresses = re.findall(r'href="(/runs/[^"]+/report.html)"', page)
     assert [site.answer(address).status for address in addresses] == [200, 200, 200]
     assert "caf%E9" in addresses[0]
