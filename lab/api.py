@@ -23,13 +23,16 @@ from lab.alerts.rules import DEFAULT_INTERVAL_S
 from lab.backends.judging import JudgedRun
 from lab.backends.stored_result import StoredResult
 from lab.checkers.incident_clock import IncidentClock
+from lab.checkers.limit_samples import computed_samples
 from lab.checkers.result import LinkResult
+from lab.checkers.series import by_target
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
 from lab.core.paths import expand_user, package_install_command, resolve_in_project
+from lab.core.series import find_series
 from lab.deployments.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.experiments.shipper import ShipperInput
-from lab.history.history import History
+from lab.history.history import Sample
 from lab.live.console import terminal
 from lab.results.table import kind_of
 from lab.shippers.planning.request import ShipperRequest
@@ -114,18 +117,24 @@ class Run(JudgedRun):
     def series(self, name: str) -> dict[str, Series]:
         """Return a series by target: a node, a server, a pod, or "" if there is only one target.
 
+        A series that the lab computes, such as `consul_p99_ms`, has the values that a limit sees.
+
         Raises:
-            KeyError: there is no series with this name.
+            KeyError: the run has no series with this name.
         """
-        targets = self.history.targets(name)
-        if not targets:
+        return {target: _as_arrays(samples) for target, samples in self._samples(name).items()}
+
+    def _samples(self, name: str) -> dict[str, list[Sample]]:
+        samples = self.history.samples(name) or computed_samples(find_series(name), self.history)
+        if not samples:
             raise KeyError(f"no series {name!r}; there are {', '.join(self.series_names())}")
-        return {target: _series_as_arrays(self.history, name, target) for target in targets}
+        return dict(sorted(by_target(samples).items()))
 
     def frame(self, *names: str) -> Any:
         """Return these series, or by default all of them, as a pandas DataFrame.
 
-        Each row is one sample, with the columns `at_s`, `series`, `target` and `value`.
+        Each row is one sample, with the columns `at_s`, `series`, `target`, `value`, and
+        `reason`, which says why a value is missing.
 
         Raises:
             KeyError: there is no series with one of these names.
@@ -137,13 +146,14 @@ class Run(JudgedRun):
             advice = package_install_command("--group formats", "pandas")
             raise Refused("make a DataFrame", "pandas is not installed", advice) from error
 
-        frames = []
-        for name in names or self.series_names():
-            for target, samples in self.series(name).items():
-                labels = {"series": name, "target": target}
-                columns = {"at_s": samples.at_s, **labels, "value": samples.value}
-                frames.append(pandas.DataFrame(columns))
-        return pandas.concat(frames, ignore_index=True)
+        rows = [
+            (sample.at_s, name, target, sample.value, sample.reason)
+            for name in names or self.series_names()
+            for target, samples in self._samples(name).items()
+            for sample in samples
+        ]
+        frame = pandas.DataFrame(rows, columns=["at_s", "series", "target", "value", "reason"])
+        return frame.astype({"at_s": float, "value": float})
 
 
 def open_run(folder: str | Path) -> StoredResult:
@@ -395,8 +405,7 @@ def _as_names(names: Sequence[str | Path]) -> list[str]:
     return [str(name) for name in names]
 
 
-def _series_as_arrays(history: History, name: str, target: str) -> Series:
-    samples = history.samples(name, target)
+def _as_arrays(samples: Sequence[Sample]) -> Series:
     times_s = [sample.at_s for sample in samples]
     values = [np.nan if sample.value is None else sample.value for sample in samples]
     return Series(np.array(times_s), np.array(values, dtype=np.float64))

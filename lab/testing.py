@@ -41,8 +41,9 @@ class CascadeLabFixture:
         self,
         experiment: str | Path,
         *,
-        quiet: Sequence[int],
+        quiet: Sequence[int] | None = None,
         components: Sequence[str | Path] = (),
+        fixes: Sequence[str | Path] = (),
         settings: Mapping[str, Any] | None = None,
         world: Literal["kind", "sim"] = "kind",
         context: str | None = None,
@@ -50,13 +51,14 @@ class CascadeLabFixture:
         images_from: str | None = None,
         pull_secret: str | Path | None = None,
     ) -> api.Run:
-        """Run an experiment, and fail the test unless the links in `quiet` stay quiet.
+        """Run an experiment, and fail the test unless the platform holds.
 
         Args:
             experiment: name or path of an experiment.
             quiet: numbers of the links that must not fire (`lab judge` lists them). Other links
-                may fire.
+                may fire. Without it, the experiment's own limits or links decide.
             components: folders of your own kustomize components.
+            fixes: names of built-in fixes or folders of components, as for `--fix`.
             settings: fields and their values, such as `{"workload.pods": 20}`.
             world: kind for containers, sim for the simulator.
             context: runs the experiment on the existing cluster of this kubeconfig context.
@@ -66,24 +68,28 @@ class CascadeLabFixture:
 
         Raises:
             LabError: the run was refused, aborted or not healed.
-            ValueError: `quiet` is empty.
+            ValueError: `quiet` is empty, or is missing although the platform is expected to fail.
         """
         __tracebackhide__ = True
-        if not quiet:
+        if quiet is not None and not quiet:
             raise ValueError("quiet must name at least one link of the chain")
 
         try:
-            expectation = _expect_quiet_links(quiet)
+            expectation = {} if quiet is None else _expect_quiet_links(quiet)
             target = api.remote_target(context, kubeconfig, images_from, pull_secret)
             all_settings = {**(settings or {}), **expectation}
-            request = api.validate_run_request(experiment, world, all_settings, components, target)
+            request = api.validate_run_request(
+                experiment, world, all_settings, components, target, fixes
+            )
+            if request.experiment.expected.verdict != "held":
+                raise ValueError(f"{experiment} expects a failure, so name quiet links or fixes")
             run = self._run_experiment(request)
         except LabError as error:
             # The message is complete, so pytest need not print the lab's code.
             raise error.with_traceback(None) from None
 
         if not run.verdict.as_expected:
-            pytest.fail(_describe_failure(run, quiet), pytrace=False)
+            pytest.fail(_describe_failure(run, quiet or ()), pytrace=False)
         return run
 
     def shipper_test(
@@ -161,7 +167,12 @@ def _expect_quiet_links(quiet: Sequence[int]) -> dict[str, Any]:
         links = "; ".join(f"{number}: {link.title}" for number, link in LINKS.items())
         cause = f"quiet is {quiet!r}; allowed: a list of links ({links})"
         raise Refused("run the experiment", cause, "quiet=[3, 4]")
-    return {"hypothesis_links": list(quiet), "expected.verdict": "held", "expected.links": []}
+    return {
+        "hypothesis_links": list(quiet),
+        "expected.verdict": "held",
+        "expected.links": [],
+        "expected.limits_only": False,
+    }
 
 
 def _is_link_number(number: object) -> bool:
@@ -176,7 +187,7 @@ def _describe_failure(run: api.Run, quiet: Sequence[int]) -> str:
         names = ", ".join(f"{link.link} ({link.title})" for link in fired)
         lines = [f"links that must stay quiet fired: {names}"]
     else:
-        lines = ["the run does not prove that these links stay quiet:", *run.verdict.reasons]
+        lines = ["the run does not prove that the platform holds:", *run.verdict.reasons]
 
     lines += link_lines(run.verdict, IncidentClock.from_history(run.history))
     lines.append(f"report: {run.report.absolute()}")

@@ -78,7 +78,7 @@ class JudgedRun(StoredResult):
             # The run has not been judged yet, or its verdict is damaged.
             return Listing(label=label, is_comparable=True)
 
-        remark = "as expected" if verdict.as_expected else "not as expected"
+        remark = verdict.comparison.lower()
         if verdict.status != "completed":
             remark += f", {verdict.status}"
 

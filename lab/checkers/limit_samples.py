@@ -29,6 +29,7 @@ from lab.checkers.series import (
     timed_values,
     with_failures_as_timeouts,
 )
+from lab.checkers.shippers import worst_shipper_total
 from lab.core.series import TIMED_OUT_MS
 from lab.core.series_types import SeriesDefinition
 from lab.history.history import History, Sample
@@ -56,6 +57,19 @@ def samples_for_limit(
 
     values = _read_values(definition, history, times, period_s)
     return samples_between(values, begin_s, before_s)
+
+
+def computed_samples(definition: SeriesDefinition, history: History) -> list[Sample]:
+    """Return a series that no probe writes, or nothing if the run lacks what it follows from."""
+    times = RunTimes.from_history(history)
+    lacks_sources = definition.sources and not any(map(history.targets, definition.sources))
+    if times is None or definition.origin == "probe" or lacks_sources:
+        return []
+
+    if definition.origin == "total":
+        total = worst_shipper_total(definition.name, history, times)
+        return [Sample(times.end_s, total.value)] if total else []
+    return samples_for_limit(definition, history, times, (times.begin_s, times.end_s))
 
 
 # Counters

@@ -21,7 +21,7 @@ from lab.history.planned_losses import find_planned_losses
 class Replacement:
     """Describes a pod that was created for an evicted one.
 
-    `node` is empty if the pod was never seen on a node, and `ready_at_s` infinite if it never ran.
+    `node` is empty if the pod was never seen on a node, and `ready_at_s` infinite if never Ready.
     """
 
     created_at_s: float
@@ -31,6 +31,11 @@ class Replacement:
     was_unschedulable: bool = False  # At first, no node had room for it.
     went_to_lost_node: bool = False  # It was scheduled to a node that was NotReady.
     was_evicted: bool = False  # Its node was lost too, so it has a replacement of its own.
+    was_discarded: bool = False  # It was deleted before it was Ready, as by a redeployment.
+
+    @property
+    def is_pending(self) -> bool:
+        return self.was_unschedulable and not self.node and not self.was_discarded
 
     @property
     def has_run(self) -> bool:
@@ -141,6 +146,10 @@ class _MoveTracker:
             self._record_placement(replacement, event)
         if not replacement.has_run and event["change"] == "running":
             replacement.ready_at_s = event.at_s
+
+        is_ending = event["change"] in ("terminating", "deleted")
+        if is_ending and not replacement.has_run and not replacement.was_evicted:
+            replacement.was_discarded = True
 
     def _record_placement(self, replacement: Replacement, event: Event) -> None:
         node = event["node"]

@@ -1,8 +1,9 @@
 """Finds out whether, and for how long, a gossip pool with a stand-in was poisoned.
 
 The *stand-in* plays the rest of a large pool, whose members come and go. That alone is an input of
-the run, and no failure. The pool is *poisoned* if Consul's servers cannot keep up with it: they
-drop the messages about deaths, or list *phantoms*, which are gone members that count as alive.
+the run, and no failure. The pool is *poisoned* if Consul's servers list *phantoms*, which are gone
+members that count as alive. That begins when they drop the messages about deaths, but dropped
+messages alone are no poison, because gossip repeats them.
 """
 
 from dataclasses import dataclass
@@ -64,11 +65,12 @@ class Poison:
 
     def began_at_s(self) -> float | None:
         """Return when the pool became poisoned, or None if it never did."""
-        crossings = [
-            first_crossing(self.phantoms, PHANTOMS_MIN, PHANTOMS_DURATION_S_MIN),
-            first_crossing(self.dropped_deaths, DROPPED_DEATHS_MIN, sustained_s=0),
-        ]
-        return min((crossing.at_s for crossing in crossings if crossing), default=None)
+        listed = first_crossing(self.phantoms, PHANTOMS_MIN, PHANTOMS_DURATION_S_MIN)
+        if listed is None:
+            return None
+
+        dropped = first_crossing(self.dropped_deaths, DROPPED_DEATHS_MIN, sustained_s=0)
+        return min(listed.at_s, dropped.at_s) if dropped else listed.at_s
 
     def ended_at_s(self, began_at_s: float) -> float | None:
         """Return the time from which the pool stayed clean, or None if it was not at the end.

@@ -75,14 +75,16 @@ def split_nodes(history: History) -> NodeSplit | None:
     if pause is None or not pause.get("nodes"):
         return None
 
-    # The simulator has only app nodes, but samples only some of them.
-    if history.is_simulated:
-        app_nodes = frozenset(event["node"] for event in history.events_of("node"))
-    else:
-        app_nodes = frozenset(history.targets("log_backlog_bytes"))
-
     flooded = frozenset(pause["nodes"])
-    return NodeSplit(flooded, app_nodes - flooded) if app_nodes - flooded else None
+    quiet = app_nodes(history) - flooded
+    return NodeSplit(flooded, quiet) if quiet else None
+
+
+def app_nodes(history: History) -> frozenset[str]:
+    """Return the nodes that run the workload. The simulator has no others."""
+    if history.is_simulated:
+        return frozenset(event["node"] for event in history.events_of("node"))
+    return frozenset(history.targets("log_backlog_bytes"))
 
 
 def quiet_nodes(history: History) -> frozenset[str]:
@@ -133,17 +135,20 @@ def read_quiet_losses(evidence: Mapping[str, Any]) -> list[QuietLoss]:
 
 
 def describe_cause(losses: Sequence[QuietLoss]) -> str:
-    """Say in a clause what took the CPU of these nodes, if the figures of all of them agree."""
+    """Say in a clause what took the CPU of these nodes, if their figures show one cause."""
     their = "its" if len(losses) == 1 else "their"
-    cause, *other_causes = {loss.cause for loss in losses}
-    if cause is None or other_causes:
+    causes = {loss.cause for loss in losses if loss.cause}
+    if len(causes) != 1:
         return f"the figures of {their} CPU show no single cause"
 
-    share = fmean(loss.cores[cause] / loss.cores[NODE] for loss in losses)
-    cores = fmean(loss.cores[cause] for loss in losses)
-    at_rest = fmean(loss.cores_at_rest[cause] for loss in losses)
+    cause = causes.pop()
+    shown = [loss for loss in losses if loss.cause]
+    whose = f"{their} CPU" if len(shown) == len(losses) else f"the CPU on {len(shown):,} of them"
+    share = fmean(loss.cores[cause] / loss.cores[NODE] for loss in shown)
+    cores = fmean(loss.cores[cause] for loss in shown)
+    at_rest = fmean(loss.cores_at_rest[cause] for loss in shown)
     return (
-        f"{CONSUMERS[cause].words} took {number(share, 'share')} of {their} CPU "
+        f"{CONSUMERS[cause].words} took {number(share, 'share')} of {whose} "
         f"({cores:.3f} cores, against {at_rest:.3f} at rest)"
     )
 

@@ -172,6 +172,13 @@ class Verdict(VerdictPart):
         return self.verdict == "unknown" or self.expectation_unknown
 
     @property
+    def comparison(self) -> str:
+        """Return how the run compares with its expectation, in the words for its exit code."""
+        if self.is_inconclusive:
+            return "inconclusive"
+        return "as expected" if self.as_expected else "NOT as expected"
+
+    @property
     def has_missing_lines(self) -> bool:
         """Return whether a shipper lost or kept back lines. Such a run never shows as a success."""
         return any(result.missing_by_shipper != 0 for result in self.shippers)

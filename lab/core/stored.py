@@ -43,7 +43,9 @@ def open_stored(path: Path) -> BufferedReader | gzip.GzipFile:
 
 
 def uncompressed_bytes(path: Path) -> int:
-    """Return the size of a file's content without reading it. For gzip, the size is modulo 4 GiB.
+    """Return the size of a file's content without reading it.
+
+    For gzip, the size is modulo 4 GiB, and is any number if the file is cut off.
 
     Raises:
         OSError: the file does not exist, or cannot be read.

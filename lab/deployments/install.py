@@ -229,7 +229,7 @@ def _await_pods(
     progress: Progress, cluster: KindCluster, kube: Kube, deployment: Deployment
 ) -> None:
     """Wait until the shipper's pods are ready, but give up at once if one of them crashes."""
-    wanted = _wanted_pods(cluster, deployment)
+    wanted = len(cluster.app_nodes)  # Only a DaemonSet is accepted as a shipper.
     with progress.step(f"Starting the shipper {deployment.name}", PODS_TIMEOUT_S) as step:
 
         def find_problem() -> str | None:
@@ -251,16 +251,6 @@ def _await_pods(
                 f"{problem}{warning}; its log ends with:\n{log}",
                 "check its readiness probe, its volumes and its resource requests",
             )
-
-
-def _wanted_pods(cluster: KindCluster, deployment: Deployment) -> int:
-    workload = deployment.workload
-    if workload.kind == "DaemonSet":
-        return len(cluster.app_nodes)
-
-    wanted = (workload.kind, workload.namespace, workload.name)
-    controller = next(item for item in deployment.objects if ObjectName.of(item)[1:] == wanted)
-    return controller["spec"].get("replicas") or 1
 
 
 def _last_warning(kube: Kube, deployment: Deployment) -> str:

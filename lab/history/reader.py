@@ -23,6 +23,9 @@ HISTORY_BYTES_MAX = 400_000_000
 """The limit is three times what the longest experiment (four hours) writes. Reading that much takes
 about 2 GB of memory."""
 
+UNREADABLE = (OSError, EOFError, zlib.error)
+"""A plain or compressed file raises one of these if it cannot be read."""
+
 PARSE_BATCH_LINES = 1000
 """Parsing this many lines at once takes half the time of parsing them one by one."""
 
@@ -40,9 +43,9 @@ def read_events(path: Path) -> list[Event]:
         refuse_too_large(path)
         events = _parse_file(path)
         _require_written_order(events)
-    except OSError as error:
+    except UNREADABLE as error:
         raise unreadable_history_error(path, error) from error
-    except (ValueError, EOFError, zlib.error) as error:
+    except ValueError as error:
         raise Refused(what, str(error), "restore the file") from error
     except MemoryError as error:
         cause = f"too little memory for {_megabytes(uncompressed_bytes(path))}"
@@ -54,20 +57,30 @@ def refuse_too_large(path: Path) -> None:
     """Check a history's size before reading it, which could take minutes and fill the memory.
 
     Raises:
-        OSError: the file cannot be read.
+        OSError, EOFError, zlib.error: the file cannot be read, is cut off, or is damaged.
         Refused: the file is larger than `HISTORY_BYTES_MAX`.
     """
     size = uncompressed_bytes(path)
-    if size > HISTORY_BYTES_MAX:
-        raise Refused(
-            f"read the history {path}",
-            f"it has {_megabytes(size)}; the limit is {_megabytes(HISTORY_BYTES_MAX)}",
-            "run the experiment again with shorter phases or fewer pods",
-        )
+    if size <= HISTORY_BYTES_MAX:
+        return
+
+    # A compressed file that is cut off has no size at its end, so its content must confirm this.
+    with open_stored(path) as file:
+        file.seek(HISTORY_BYTES_MAX)
+        if not file.read(1):
+            return
+    raise Refused(
+        f"read the history {path}",
+        f"it has {_megabytes(size)}; the limit is {_megabytes(HISTORY_BYTES_MAX)}",
+        "run the experiment again with shorter phases or fewer pods",
+    )
 
 
-def unreadable_history_error(path: Path, error: OSError | EOFError) -> Refused:
-    """Return the user's error for a history that cannot be read."""
+def unreadable_history_error(path: Path, error: Exception) -> Refused:
+    """Return the user's error for one of `UNREADABLE`."""
+    if isinstance(error, EOFError):
+        return Refused(f"read the history {path}", "the file is cut off", "copy it again")
+
     cause = getattr(error, "strerror", None) or str(error)
     return Refused(f"read the history {path}", cause, "restore the file, or make it readable")
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from lab.core.errors import Command, Refused
 from lab.core.stored import find_stored, open_stored
 from lab.history.history import HISTORY_FILE, Event
-from lab.history.reader import parse_event, refuse_too_large, unreadable_history_error
+from lab.history.reader import UNREADABLE, parse_event, refuse_too_large, unreadable_history_error
 
 
 class HistoryTail:
@@ -37,7 +37,7 @@ class HistoryTail:
                 advice = "name the folder of a run: " + Command("lab watch runs/RUN")
                 raise Refused(f"watch the run {run}", f"it has no {HISTORY_FILE}", advice)
             refuse_too_large(path)
-        except OSError as error:
+        except UNREADABLE as error:
             raise unreadable_history_error(path, error) from error
         return cls(path)
 
@@ -69,7 +69,7 @@ class HistoryTail:
                     file.seek(self._offset)
                 appended = file.read()
                 self._offset = file.tell()
-        except (OSError, EOFError) as error:
+        except UNREADABLE as error:
             raise unreadable_history_error(self._path, error) from error
 
         *lines, self._partial_line = (self._partial_line + appended).split(b"\n")

@@ -77,9 +77,10 @@ def format_pod_counts(
 
     # Kubernetes does not count the pods of a NotReady node as running, although they still serve.
     running = counts.get("running")
-    if running is not None and (state.pods_serving or 0) > running:
+    serving = state.values.get(("lb_backends_live", "balancer"))
+    if running is not None and (serving or 0) > running:
         others = {label: count for label, count in counts.items() if label != "running"}
-        counts = {"serving": state.pods_serving, **others}
+        counts = {"serving": serving, **others}
     return _format_counts(counts, shown_if_zero="running")
 
 

@@ -23,6 +23,7 @@ from lab.report.common_time import CommonTime
 from lab.report.key_figures import KeyFigures
 from lab.report.lost_lines import describe_extra_loss, with_lost_lines, worst_lost_share
 from lab.report.recovery_count import has_collapsed
+from lab.report.run.outcome import plain_outcome
 from lab.report.sweep.link_table import conclusive_verdicts, format_figure_median, format_held_count
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
 
@@ -181,7 +182,7 @@ def _describe_limits(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
 def _describe_pair(name: str, fixed: Verdict, unfixed: Verdict | None) -> str:
     if fixed.verdict != "held":
         fired = format_links(_fired_links(fixed))
-        if has_collapsed(fixed):
+        if plain_outcome(fixed) == "collapsed":
             return f"{name} did not prevent the collapse: {fired} fired."
         return f"The platform did not hold with {name}: {fired} fired."
 

@@ -35,7 +35,6 @@ from lab.checkers.system_cpu import system_cpu_shares
 from lab.core.formatting import format_range, number, short_node
 from lab.core.series import TIMED_OUT_MS
 from lab.history.history import History, Sample
-from lab.report.run.serving_pods import count_serving_pods
 from lab.report.thin import ChartPoints, downsample, round_for_chart
 
 LineStyle = Literal["line", "dash", "area", "dots", "rings"]
@@ -478,11 +477,11 @@ def _pod_state_panel(history: History) -> Panel:
         areas.append(ChartLine(state, tone, stacked, "area", own=counts))
 
     evictions = series_line(history, "evictions_total", "evicted so far", "ink")
-    serving = ChartLine("serving", "flood", count_serving_pods(history), "dash", windowed=True)
+    serving = series_line(history, "lb_backends_live", "serving", "flood", "dash")
     lines = [*reversed(areas), evictions, serving]
     note = (
         "The areas are stacked, and are Kubernetes' view: it counts no pod of a NotReady node as "
-        "running, although such a pod can still serve."
+        "running, although such a pod may still serve as a healthy backend of the balancer."
     )
     return Panel("pods", "Pods by state", "pods", lines, note, tall=True)
 

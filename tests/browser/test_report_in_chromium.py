@@ -258,15 +258,14 @@ def test_raw_numbers_are_one_click_away_and_can_be_saved(opened) -> None:
         "pending (pods)",
         "running (pods)",
         "evicted so far (pods)",
-        "serving (pods)",
     ]
     row = table.locator('tbody tr:has(td:first-child:text-is("55")) td').all_inner_texts()
-    assert row == ["55", "20", "26", "14", "20", "50"]
+    assert row == ["55", "20", "26", "14", "20"]
     with opened.expect_download() as saved:
         opened.get_by_role("button", name="Save as CSV").click()
     lines = Path(saved.value.path()).read_text(encoding="utf-8").splitlines()
     assert lines[0].startswith('"at_s","terminating (pods)"')
-    assert "55,20,26,14,20,50" in lines
+    assert "55,20,26,14,20" in lines
 
 
 def test_event_log_moves_the_cursor_and_filters_by_text_and_time(opened) -> None:

@@ -63,8 +63,18 @@ def test_all_series_make_a_data_frame(stored: Path) -> None:
     pytest.importorskip("pandas", reason="uv sync --group formats")
     run = api.open_run(stored)
     frame = run.frame("consul_read_ms", "node_cpu_cores")
-    assert list(frame.columns) == ["at_s", "series", "target", "value"]
+    assert list(frame.columns) == ["at_s", "series", "target", "value", "reason"]
     assert set(frame["series"]) == {"consul_read_ms", "node_cpu_cores"}
+    reads = run.frame("kafka_answer_ms")
+    assert set(reads[reads["value"].isna()]["reason"]) == {"timed out after 2 s"}
+
+
+def test_computed_series_are_there_if_their_sources_were_measured(stored: Path) -> None:
+    run = api.open_run(stored)
+    assert run.series("nodes_lost")[""].value[-1] == len(run.links[3].evidence["nodes"])
+    assert run.series("consul_p99_ms")[""].value.max() >= run.links[6].peak
+    with pytest.raises(KeyError, match="no series 'vault_outage_s'"):
+        run.series("vault_outage_s")
 
 
 def test_judging_writes_the_verdict_and_the_page(stored: Path) -> None:
@@ -210,3 +220,26 @@ def test_a_pytest_that_does_not_use_the_plugin_imports_nothing_for_it() -> None:
         [sys.executable, "-c", command], capture_output=True, text=True, check=False
     )
     assert (ran.returncode, ran.stderr) == (0, "")
+
+
+@pytest.mark.slow
+def test_the_fixture_takes_fixes_and_a_file_with_only_limits(pytester: pytest.Pytester) -> None:
+    limits = "limits: [{name: reads, series: consul_read_ms, max: %s}]"
+    header = "name: own\ntitle: Own\nhypothesis: It holds.\nsteady_s: 12\nrecovery_s: 60\n"
+    pytester.makefile(".yaml", kept=header + limits % 5000, broken=header + limits % 0.001)
+    pytester.makepyfile(
+        "def test_kept(cascade_lab):\n"
+        "    cascade_lab('kept.yaml', world='sim')\n"
+        "    cascade_lab('kept.yaml', quiet=[3], world='sim')\n"
+        "def test_broken(cascade_lab):\n"
+        "    cascade_lab('broken.yaml', world='sim')\n"
+        "def test_fix(cascade_lab):\n"
+        "    run = cascade_lab('cascade', fixes=['kubelet-weight'], world='sim')\n"
+        "    assert run.fix_effect()\n"
+        "def test_a_collapse_is_no_pass(cascade_lab):\n"
+        "    cascade_lab('cascade', world='sim')\n"
+    )
+    result = pytester.runpytest_inprocess("-p", "no:cacheprovider")
+    result.assert_outcomes(passed=2, failed=2)
+    assert "the limit reads was broken" in result.stdout.str()
+    assert "cascade expects a failure, so name quiet links or fixes" in result.stdout.str()

@@ -6,10 +6,10 @@ that is too long to be chance, from its first to its last unanswered request. Ot
 """
 
 from lab.checkers.links.link_numbers import KAFKA_LINK
+from lab.checkers.periods import Period, length_s
 from lab.checkers.result import Link, LinkResult, Measurement
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import (
-    Series,
     failure_streaks,
     peak_value,
     recovery_time_s,
@@ -43,21 +43,25 @@ def check(history: History, times: RunTimes) -> LinkResult:
     evidence = {"answer_ms_steady": steady_answer_ms.model_dump() if steady_answer_ms else None}
     measurement = Measurement(LINK, steady_ages, longest_s, evidence)
 
-    fired_at_s = _first_silence_at_s(samples_after_steady(requests, times))
-    if fired_at_s is None:
+    silences = silences_s(history, times)
+    if not silences:
         return measurement.quiet("the broker answered the whole time")
 
+    fired_at_s, _ = silences[0]
     recovered_at_s = recovery_time_s(later_ages, RECOVERED_ANSWER_AGE_S_MAX, fired_at_s)
     reason = f"the broker did not answer for up to {longest_s:.0f} s"
     return measurement.fired(reason, fired_at_s, recovered_at_s)
 
 
-def _first_silence_at_s(requests: Series) -> float | None:
-    for unanswered in failure_streaks(requests):
-        length_s = unanswered[-1].at_s - unanswered[0].at_s
-        if len(unanswered) >= CONSECUTIVE_FAILURES and length_s >= SILENCE_S_MIN:
-            return unanswered[0].at_s
-    return None
+def silences_s(history: History, times: RunTimes) -> list[Period]:
+    """Return each silence after the steady phase, from its first to its last unanswered request."""
+    streaks = failure_streaks(samples_after_steady(history.samples("kafka_answer_ms"), times))
+    periods = [
+        (streak[0].at_s, streak[-1].at_s)
+        for streak in streaks
+        if len(streak) >= CONSECUTIVE_FAILURES
+    ]
+    return [period for period in periods if length_s(period) >= SILENCE_S_MIN]
 
 
 def answered_at_s(history: History, since_s: float) -> float | None:

@@ -7,7 +7,7 @@ phase, before any fault.
 """
 
 import math
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Self
 
@@ -43,6 +43,7 @@ from lab.checkers.series import (
     periods_above,
     recovery_time_s,
     samples_after_steady,
+    steady_peak,
     steady_values,
     with_timeouts_as_values,
 )
@@ -63,6 +64,7 @@ FAILED_READS_MIN = SLOW_READS_MIN
 WINDOWS_MIN = WINDOW_READS_MIN
 """A quiet result needs this many windows after the steady phase. Each read ends one window."""
 
+NO_LEADER_ERROR = "No cluster leader"
 THROUGH_AGENTS = "through the agents"
 AT_SERVERS = "at the servers"
 
@@ -157,6 +159,7 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     if slowdown := _find_slowdown([agents, servers], thresholds):
         measurement.rank_causes(_likely_causes(slowdown))
+        evidence |= _count_leader_trouble(history, times)
         reason = _fired_reason(slowdown.routes, thresholds.slow_ms, measurement)
         fired_at_s = max(slowdown.onset_s, times.steady_end_s)
         return measurement.fired(reason, fired_at_s, slowdown.recovered_at_s)
@@ -223,7 +226,27 @@ def _fired_reason(routes: Sequence[_Route], threshold_ms: float, measurement: Me
             clauses.append(
                 f"up to {share} of the reads {route.name} within {READ_WINDOW_S} s failed"
             )
-    return "; ".join(clauses)
+    return "; ".join(clauses + _leader_clauses(measurement.evidence))
+
+
+def _count_leader_trouble(history: History, times: RunTimes) -> dict[str, int]:
+    elections = history.samples("leader_changes")
+    elections_before = steady_peak(elections, times)
+    elections_at_end = peak_after_steady(elections, times) or elections_before
+    reads = samples_after_steady(history.samples("consul_read_ms"), times)
+    return {
+        "elections": round(elections_at_end - elections_before),
+        "reads_without_leader": sum(NO_LEADER_ERROR in (read.reason or "") for read in reads),
+    }
+
+
+def _leader_clauses(evidence: Mapping[str, Any]) -> list[str]:
+    clauses = []
+    if elections := evidence.get("elections"):
+        clauses.append(f"it held {pluralize(elections, 'leader election')}")
+    if reads := evidence.get("reads_without_leader"):
+        clauses.append(f"{pluralize(reads, 'read')} found no leader")
+    return clauses
 
 
 def _describe_rise(steady_ms: float | None, peak_ms: float | None) -> str:
@@ -248,12 +271,15 @@ def _summarize_later_reads(history: History, times: RunTimes, kept_reads: Series
 
 
 def _describe_result(result: LinkResult, _: RunTimes) -> str:
+    leader_clauses = _leader_clauses(result.evidence)
+    remark = f" ({'; '.join(leader_clauses)})" if leader_clauses else ""
+
     failed_share = result.evidence.get("failed_share_peak")
     if failed_share and (result.peak or 0) < result.evidence["threshold_ms"]:
-        return f"up to {number(failed_share, 'share')} of Consul's reads failed"
+        return f"up to {number(failed_share, 'share')} of Consul's reads failed{remark}"
 
     steady_ms = result.steady.high if result.steady else None
-    return f"Consul's {_describe_rise(steady_ms, result.peak)}"
+    return f"Consul's {_describe_rise(steady_ms, result.peak)}{remark}"
 
 
 def _is_bad_read(read: Event, result: LinkResult) -> bool:

@@ -261,8 +261,8 @@ def _collect_evidence(history: History, times: RunTimes, pool_size: int) -> dict
 def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | None]:
     """Count the pool's errors after the steady phase, as one server sees them.
 
-    A *phantom* is the return of a member without a running process, and a *false positive* is a
-    running member that is declared failed. `waves` is the most returns of a single member.
+    A member is *dead* if it has no running process, and a *false positive* is a running member that
+    is declared failed. `waves` is the most returns of a single member.
     """
     returns = [event for event in _rejoin_events(history) if times.is_judged(event.at_s)]
     returns_by_member = Counter(str(event["member"]) for event in returns)
@@ -271,14 +271,14 @@ def _count_gossip_errors(history: History, times: RunTimes) -> dict[str, int | N
     failures = [event for event in changes if event["state"] == "failed"]
 
     # `living` says whether the member's process ran. If a run lacks it, these figures are unknown.
-    phantoms = [event for event in returns if event.get("living") is False]
+    returns_of_dead = [event for event in returns if event.get("living") is False]
     falsely_failed = [event["member"] for event in failures if event.get("living")]
     is_recorded = any("living" in event.fields for event in history.events_of("member_change"))
     return {
         "returns": len(returns),
         "members_returned": len(returns_by_member),
         "waves": max(returns_by_member.values(), default=0),
-        "phantoms": len(phantoms) if is_recorded else None,
+        "returns_of_dead_members": len(returns_of_dead) if is_recorded else None,
         "false_positive_events": len(falsely_failed) if is_recorded else None,
         "members_falsely_failed": len(set(falsely_failed)) if is_recorded else None,
     }

@@ -55,8 +55,10 @@ def check(history: History, times: RunTimes) -> LinkResult:
     crossings = [sample for sample in (first_large_sample, first_fast_sample) if sample]
     if crossings:
         fired_at_s = min(sample.at_s for sample in crossings)
-        lasting_sizes = without_spikes(later_sizes, backlog.normal_bytes)
-        recovered_at_s = recovery_time_s(lasting_sizes, backlog.normal_bytes, fired_at_s)
+        # Starved nodes keep a backlog a little above the normal one, which is no flood.
+        lasting_sizes = without_spikes(later_sizes, backlog.threshold_bytes)
+        small_since_s = recovery_time_s(lasting_sizes, backlog.threshold_bytes, fired_at_s)
+        recovered_at_s = None if small_since_s is None else backlog.drained_at_s(small_since_s)
         measurement.evidence["behind_s"] = backlog.time_behind_s(fired_at_s)
         reason = (
             f"the backlog reached {_format_bytes(peak_bytes)}; "

@@ -17,6 +17,7 @@ from lab.checkers.links.link_numbers import NODE_LOSS_LINK, STARVATION_LINK
 from lab.checkers.periods import PeriodCounter
 from lab.checkers.quiet_nodes import (
     QuietLoss,
+    app_nodes,
     describe_cause,
     measure_quiet_loss,
     split_nodes,
@@ -63,6 +64,9 @@ def check(history: History, times: RunTimes) -> LinkResult:
 
     steady = SteadyRange(low=0, high=0, n=node_count)  # Normally, none of the nodes is lost.
     evidence = _collect_evidence(losses, taken_nodes, times)
+    if app_nodes(history) and app_nodes(history).issubset(losses):
+        evidence["all_app_nodes_lost"] = True
+
     quiet_losses = []
     if split := split_nodes(history):
         quiet_losses = [
@@ -240,10 +244,8 @@ def describe_node_count(history: History, affected: Collection[str], total: int)
     if split and (split.flooded | split.quiet).issuperset(affected):
         return split.describe_count(affected)
 
-    # Only app nodes have a backlog. The simulator has no other nodes, so its count is the same.
-    app_nodes = set(history.targets("log_backlog_bytes"))
-    if not history.is_simulated and app_nodes.issuperset(affected):
-        return f"{len(affected):,} of {len(app_nodes):,} app nodes"
+    if not history.is_simulated and app_nodes(history).issuperset(affected):
+        return f"{len(affected):,} of {len(app_nodes(history)):,} app nodes"
     return f"{len(affected):,} of {total:,} nodes"
 
 

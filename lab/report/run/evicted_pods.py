@@ -1,4 +1,4 @@
-"""Tells in the summary where the evicted pods went, whether they ran, and how many pods served.
+"""Tells in the summary where the evicted pods went, whether they started, and how many answered.
 
 A *replacement* is the pod that Kubernetes creates for an evicted one. It can be evicted too, so
 only the last replacement of each pod counts here. `pod_moves` tells every single move.
@@ -8,26 +8,29 @@ import math
 from collections.abc import Sequence
 
 from lab.checkers.node_losses import NodeLoss, Replacement, find_node_losses
+from lab.checkers.result import LinkResult
 from lab.checkers.series import present_values, samples_between
 from lab.core.formatting import NBSP, join_with_and, pluralize, short_node
 from lab.history.history import History
-from lab.report.run.serving_pods import count_serving_pods
 
 NODES_NAMED_MAX = 3
 
 
-def describe_evicted_pods(history: History) -> str:
+def describe_evicted_pods(history: History, evictions: LinkResult) -> str:
     """Return up to two sentences, each after a space, or nothing if no pod was replaced."""
     losses = find_node_losses(history)
-    last_pods = [pod for loss in losses for pod in loss.replacements if not pod.was_evicted]
+    replacements = [pod for loss in losses for pod in loss.replacements]
+    last_pods = [pod for pod in replacements if not pod.was_evicted]
 
     # A large simulated run records the events of only some pods.
     if not last_pods or not all(pod.node or pod.was_unschedulable for pod in last_pods):
         return ""
 
     returns_s = _first_returns_s(history, losses)
-    replacements = _describe_replacements(last_pods, returns_s)
-    return f" {replacements}.{_describe_serving(history, losses, returns_s)}"
+    sentence = _describe_replacements(last_pods, returns_s)
+    if len(last_pods) < len(replacements):
+        sentence = f"After {evictions.evidence['evicted']:,} evictions in all, {sentence}"
+    return f" {sentence}.{_describe_backends(history, losses, returns_s)}"
 
 
 def _first_returns_s(history: History, losses: Sequence[NodeLoss]) -> dict[str, float]:
@@ -42,53 +45,59 @@ def _first_returns_s(history: History, losses: Sequence[NodeLoss]) -> dict[str, 
 
 
 def _describe_replacements(pods: Sequence[Replacement], returns_s: dict[str, float]) -> str:
-    placed = [pod for pod in pods if pod.node]
-    subject = pluralize(len(placed) or len(pods), "replacement pod")
-    if not placed:
-        return f"{subject} stayed Pending, because no node could take them"
+    """Count the pods by their fate, as in "3 replacement pods ...; 2 more stayed Pending"."""
+    placed = [pod for pod in pods if pod.node and not pod.was_discarded]
+    pending = sum(pod.is_pending for pod in pods)
+    discarded = sum(pod.was_discarded for pod in pods)
 
-    nodes = sorted({pod.node for pod in placed})
+    fates = [(len(placed), _describe_placed(placed, returns_s))] if placed else []
+    if pending:
+        fates.append((pending, "stayed Pending"))
+    if discarded:
+        verb = "was" if discarded == 1 else "were"
+        fates.append((discarded, f"{verb} deleted before becoming Ready"))
+
+    (first_count, first_fate), *others = fates
+    clauses = [f"{pluralize(first_count, 'replacement pod')} {first_fate}"]
+    return "; ".join(clauses + [f"{count:,} more {fate}" for count, fate in others])
+
+
+def _describe_placed(pods: Sequence[Replacement], returns_s: dict[str, float]) -> str:
+    nodes = sorted({pod.node for pod in pods})
     if len(nodes) > NODES_NAMED_MAX:
         place = f"{len(nodes):,} nodes"
     else:
         place = join_with_and([short_node(node) for node in nodes])
 
-    first_to_return = next(iter(returns_s), None)
-    have_waited = all(pod.was_unschedulable for pod in placed)
-    if nodes == [first_to_return] and have_waited and len(placed) > 1:
-        quantifier = "All " if len(placed) == len(pods) else ""
-        sentence = f"{quantifier}{subject} went to {place}, the first node to return"
-    else:
-        sentence = f"{subject} went to {place}"
+    have_waited = all(pod.was_unschedulable for pod in pods)
+    if nodes == list(returns_s)[:1] and have_waited and len(pods) > 1:
+        place += ", the first node to return"
 
-    sentence += f", and {_describe_starts(placed)}"
-    if len(placed) < len(pods):
-        sentence += f"; {len(pods) - len(placed):,} more stayed Pending"
-    return sentence
-
-
-def _describe_starts(pods: Sequence[Replacement]) -> str:
+    # A starved kubelet may run a pod without reporting it, so only Ready is known.
     waits_s = [pod.ready_at_s - pod.created_at_s for pod in pods if pod.has_run]
     if not waits_s:
-        return "never ran" if len(pods) == 1 else "none of them ran before the run ended"
+        return f"went to {place}, and never became Ready"
     if len(waits_s) < len(pods):
-        return f"only {len(waits_s):,} of them ran before the run ended"
-    return f"took up to {max(waits_s):.0f}{NBSP}s to start"
+        return f"went to {place}, and only {len(waits_s):,} of them became Ready"
+    return f"went to {place}, and took up to {max(waits_s):.0f}{NBSP}s to start"
 
 
-def _describe_serving(
+def _describe_backends(
     history: History, losses: Sequence[NodeLoss], returns_s: dict[str, float]
 ) -> str:
-    """Say how far the number of serving pods fell, which is what users notice."""
-    serving = count_serving_pods(history)
-    before = present_values(samples_between(serving, -math.inf, losses[0].at_s))
-    after = present_values(samples_between(serving, losses[0].at_s, math.inf))
+    """Say how far the number of pods that answer the balancer fell, if users depend on it."""
+    if history.header["experiment"]["workload"].get("through") != "balancer":
+        return ""
+
+    backends = history.samples("lb_backends_live")
+    before = present_values(samples_between(backends, -math.inf, losses[0].at_s))
+    after = present_values(samples_between(backends, losses[0].at_s, math.inf))
     if not before or not after or min(after) >= before[-1]:
         return ""
 
-    drop = f"the number of serving pods fell from {before[-1]:,.0f} to {min(after):,.0f}"
+    drop = f"the balancer's healthy backends fell from {before[-1]:,.0f} to {min(after):,.0f}"
     first_return_s = min(returns_s.values(), default=losses[0].at_s)
-    while_lost = present_values(samples_between(serving, losses[0].at_s, first_return_s))
+    while_lost = present_values(samples_between(backends, losses[0].at_s, first_return_s))
     if while_lost and min(while_lost) >= before[-1]:
-        return f" The evicted pods kept serving until their nodes returned; then {drop}."
+        return f" The evicted pods kept serving until a node returned; then {drop}."
     return f" Meanwhile, {drop}."

@@ -8,9 +8,11 @@ it. Otherwise it only gives the order of events ("Starting 12 s before Kafka's o
 import math
 from collections.abc import Sequence
 
+from lab.checkers.links.broker_away import silences_s
 from lab.checkers.links.link_numbers import FLOOD_LINK, KAFKA_LINK
 from lab.checkers.links.log_flood import broker_release_s
 from lab.checkers.links.table import LINKS
+from lab.checkers.periods import Period
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
 from lab.faults.effects import Effect
@@ -50,7 +52,13 @@ def describe_trigger(
     `first_effect_s` is None if there was no effect. `pod_changes_s` says when pods were changed by
     the rolling update or from outside the lab, which could explain the effects as well.
     """
-    if verdict.link(KAFKA_LINK).fired_at_s is not None:
+    outage_link = verdict.link(KAFKA_LINK)
+    if outage_link.fired_at_s is not None:
+        # A broker that flaps has many returns, so the effects are dated from its first outage.
+        released_s = broker_release_s(history, times) or math.inf
+        outages = [period for period in silences_s(history, times) if period[0] < released_s]
+        if len(outages) > 1:
+            return _describe_repeated_outages(outages, outage_link.peak or 0, first_effect_s)
         return _describe_outage(history, verdict, times, first_effect_s, pod_changes_s)
 
     early_s = 0.0
@@ -108,6 +116,20 @@ def _describe_outage(
     if has_other_cause or first_effect_s > load_end_s + EFFECT_DELAY_S_MAX:
         return f"Starting {first_effect_s - back_s:.0f} s after {outage},"
     return _describe_kafkas_return(history, verdict)
+
+
+def _describe_repeated_outages(
+    outages: Sequence[Period], longest_s: float, first_effect_s: float | None
+) -> str:
+    name = f"Kafka's {len(outages)} outages of up to {longest_s:.0f} s"
+    away_s, back_s = outages[0]
+    if first_effect_s is None:
+        return f"With {name},"
+    if first_effect_s < away_s:
+        return f"Starting {away_s - first_effect_s:.0f} s before {name},"
+    if first_effect_s < back_s:
+        return f"Starting during the first of {name},"
+    return f"Starting {first_effect_s - back_s:.0f} s after the first of {name},"
 
 
 def _describe_kafkas_return(history: History, verdict: Verdict) -> str:

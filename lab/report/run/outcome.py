@@ -4,7 +4,7 @@ A verdict answers two questions. The first is what the platform did: it held, it
 is unknown. The second is whether the experiment expected this, so a collapse can be a pass.
 """
 
-from lab.checkers.links.link_numbers import EVICTION_LINK, NODE_LOSS_LINK, VAULT_LINK
+from lab.checkers.links.link_numbers import DEPLOY_LINK, EVICTION_LINK, NODE_LOSS_LINK, VAULT_LINK
 from lab.checkers.verdict import Verdict
 from lab.report.lost_lines import with_lost_lines
 from lab.report.recovery_count import has_collapsed
@@ -24,13 +24,28 @@ def plain_outcome(verdict: Verdict) -> str:
         return _limits_outcome(verdict)
     if verdict.verdict == "held":
         return "held"
+    return _describe_failure(verdict)
 
+
+def _describe_failure(verdict: Verdict) -> str:
     is_collapse_certain = has_collapsed(verdict) and not verdict.link(EVICTION_LINK).is_doubted
-    if is_collapse_certain or verdict.link(VAULT_LINK).status == "fired":
+    is_vault_down = verdict.link(VAULT_LINK).status == "fired"
+    if is_vault_down or (is_collapse_certain and not _has_only_moved_pods(verdict)):
         return "collapsed"
-    if verdict.link(NODE_LOSS_LINK).status == "fired":
-        return "lost a part of its nodes"
-    return "left its steady state"
+
+    losses = verdict.link(NODE_LOSS_LINK)
+    if losses.status != "fired":
+        return "left its steady state"
+    if "all_app_nodes_lost" in losses.evidence:
+        return "lost all of its app nodes"
+    return "lost a part of its nodes"
+
+
+def _has_only_moved_pods(verdict: Verdict) -> bool:
+    """Return whether the platform recovered by itself, and could deploy all along."""
+    was_helped = verdict.recovery is not None and verdict.recovery.has_acted
+    has_recovered = verdict.metastable.recovered_at_s is not None
+    return has_recovered and not was_helped and verdict.link(DEPLOY_LINK).status != "fired"
 
 
 def _limits_outcome(verdict: Verdict) -> str:

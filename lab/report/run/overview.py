@@ -38,8 +38,6 @@ from lab.checkers.series import (
     attempted_samples,
     by_target,
     peak_value,
-    present_values,
-    samples_after_steady,
 )
 from lab.checkers.system_cpu import worst_share_over_time
 from lab.checkers.verdict import Verdict
@@ -53,7 +51,6 @@ from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_cu
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
 from lab.report.run.request_bars import SlowRequests, request_bars, slow_latency_ms
-from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import (
     Period,
     State,
@@ -136,7 +133,6 @@ class Overview:
             self._logs_row(),
             self._cpu_row(),
             self._nodes_row(),
-            self._pods_row(),
             self._consul_row(),
             self._vault_row(),
             self._backends_row(),
@@ -286,40 +282,22 @@ class Overview:
             corners += [Sample(begin_s, count), Sample(end_s, count)]
         return corners
 
-    def _pods_row(self) -> Row | None:
-        serving = count_serving_pods(self.history)
-        steady = self._evidence(EVICTION_LINK, "pods")
-        if (peak_value(serving) or 0) < (steady or 1):
-            return None  # A large simulated run has no events for most of its pods.
-
-        least = None
-        if self._times:
-            least = min(present_values(samples_after_steady(serving, self._times)), default=None)
-        row = Row("serving", "Pods that serve")
-        return self._with_counts(row, serving, steady, least, NODE_LOSS_LINK)
-
     def _backends_row(self) -> Row | None:
-        backends = self.history.samples("lb_backends_live")
-        steady = self._evidence(BALANCER_LINK, "backends_steady")
-        least = self._evidence(BALANCER_LINK, "backends_least_after")
-        row = Row("backends", "Balancer's healthy backends")
-        return self._with_counts(row, backends, steady, least, BALANCER_LINK)
-
-    def _with_counts(
-        self, row: Row, counts: Series, steady: float | None, least: float | None, link: int
-    ) -> Row | None:
-        """Fill a row with a count that should not fall. It is red if it fell and `link` fired."""
-        counts = self._on_axis(counts)
-        most = peak_value(counts)
+        """Show the pods that answer, which Kubernetes cannot count on a NotReady node."""
+        backends = self._on_axis(self.history.samples("lb_backends_live"))
+        most = peak_value(backends)
         if most is None:
             return None
 
-        row = replace(row, curve=linear_curve(counts, self.time, "good", "", top=most))
+        curve = linear_curve(backends, self.time, "good", "", top=most)
+        row = Row("backends", "Balancer's healthy backends", curve=curve)
+        steady = self._evidence(BALANCER_LINK, "backends_steady")
+        least = self._evidence(BALANCER_LINK, "backends_least_after")
         if steady is None or least is None:
             return row
         if least < steady:
             figure = f"fell from {steady:,.0f} to {least:,.0f}"
-            return replace(row, figure=figure, is_bad=self._has_fired(link))
+            return replace(row, figure=figure, is_bad=self._has_fired(BALANCER_LINK))
         return replace(row, figure=f"never below {steady:,.0f}")
 
     def _consul_row(self) -> Row | None:

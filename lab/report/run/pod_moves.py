@@ -85,7 +85,7 @@ def _describe_fates(replacements: Sequence[Replacement], origin_s: float) -> lis
             if pod.was_unschedulable:
                 remark += f" (Pending until {offset(pod.scheduled_at_s - origin_s)})"
             count_by_node[short_node(pod.node) + remark] += 1
-    pending = _count_pending(replacements)
+    pending = sum(pod.is_pending for pod in replacements)
     unseen = len(replacements) - count_by_node.total() - pending
 
     fates = []
@@ -93,7 +93,7 @@ def _describe_fates(replacements: Sequence[Replacement], origin_s: float) -> lis
         places = [f"{count:,} to {node}" for node, count in sorted(count_by_node.items())]
         fates.append(f"scheduled {join_with_and(places)}")
     if never_ran := _count_never_ran(replacements):
-        fates.append(f"{never_ran:,} of these never ran")
+        fates.append(f"{never_ran:,} of these never became Ready")
     if pending:
         fates.append(f"{pending:,} left Pending")
     if unseen:
@@ -130,13 +130,13 @@ def summarize_injected_loss(losses: Sequence[NodeLoss]) -> str:
 def _summarize_moves(losses: Sequence[NodeLoss]) -> str:
     replacements = _replacements(losses)
     new_nodes = [pod.node for pod in replacements if pod.node]
-    pending = _count_pending(replacements)
+    pending = sum(pod.is_pending for pod in replacements)
 
     clauses = []
     if new_nodes:
         pods = pluralize(len(new_nodes), "pod")
         never_ran = _count_never_ran(replacements)
-        remark = f" ({never_ran:,} never ran)" if never_ran else ""
+        remark = f" ({never_ran:,} never became Ready)" if never_ran else ""
         clauses.append(f"{pods} moved to {pluralize(len(set(new_nodes)), 'node')}{remark}")
     if pending:
         clauses.append(f"{pluralize(pending, 'pod')} stayed Pending")
@@ -154,10 +154,6 @@ def _replacements(losses: Sequence[NodeLoss]) -> list[Replacement]:
 
 def _count_never_ran(replacements: Sequence[Replacement]) -> int:
     return sum(bool(pod.node) and not pod.has_run for pod in replacements)
-
-
-def _count_pending(replacements: Sequence[Replacement]) -> int:
-    return sum(pod.was_unschedulable and not pod.node for pod in replacements)
 
 
 def _seconds(duration_s: float) -> str:

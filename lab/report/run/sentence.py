@@ -28,6 +28,7 @@ from lab.checkers.poison import was_poisoned
 from lab.checkers.quiet_nodes import describe_cause, read_quiet_losses
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
+from lab.checkers.series import present_values, samples_after_steady
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import format_links, join_with_and, number, offset, pluralize
 from lab.experiments.links import FIRST_PLATFORM_LINK, METASTABLE_LINK
@@ -153,7 +154,7 @@ def _describe_events(history: History, verdict: Verdict) -> str:
         effects += _as_sentence(_service_clauses(verdict, times))
     elif _links_with_status(verdict.links, "fired"):
         effects = _describe_cascade(history, times, verdict, changes)
-        effects += _describe_users_requests(verdict)
+        effects += _describe_users_requests(verdict) + _describe_open_harm(history, times, verdict)
     else:
         effects = _describe_no_effect(history, times, verdict)
         effects += _as_sentence(_service_clauses(verdict, times))
@@ -250,7 +251,8 @@ def _describe_cascade(
     _, _, start_of_sentence = opening.rpartition(". ")
     room = SUMMARY_WORDS_MAX - len(start_of_sentence.split())
     cluster = join_with_and(_cluster_clauses_that_fit(clauses, room))
-    pods = describe_evicted_pods(history) if EVICTION_LINK in clauses else ""
+    evictions = verdict.link(EVICTION_LINK)
+    pods = describe_evicted_pods(history, evictions) if EVICTION_LINK in clauses else ""
     details = pods + _describe_quiet_nodes(history, verdict) + poison
     services = _service_clauses(verdict, times)
 
@@ -329,6 +331,15 @@ def _describe_users_requests(verdict: Verdict) -> str:
     if figures.requests_failed:  # The sentence on the services has their number.
         return f" The users' p99 was {p99}."
     return f" None of {figures.requests:,} user requests failed; their p99 was {p99}."
+
+
+def _describe_open_harm(history: History, times: RunTimes, verdict: Verdict) -> str:
+    """Warn if the run ended while evicted pods, which may still have served, were being ended."""
+    evictions = verdict.link(EVICTION_LINK)
+    terminating = present_values(samples_after_steady(history.samples("pods_terminating"), times))
+    if evictions.status != "fired" or evictions.recovered_at_s or not any(terminating[-1:]):
+        return ""
+    return " The run ended before the evicted pods did, so the full harm to users is not known."
 
 
 def _describe_no_effect(history: History, times: RunTimes, verdict: Verdict) -> str:

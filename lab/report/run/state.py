@@ -31,7 +31,6 @@ from lab.faults.effects import Effect
 from lab.history.faults import declared_fields
 from lab.history.history import Event, Sample
 from lab.report.events import describe_event
-from lab.report.run.serving_pods import ServingPods
 
 PLAN_TOLERANCE_S = 0.5
 """The clock keeps its planned zero if Kafka returns this close to it, because a new zero makes
@@ -108,8 +107,6 @@ class RunState:
         values: newest value of each `(series, target)`.
         p99_ms: of Consul's latest reads, through agents or at the servers, whichever is higher.
         p99_steady_ms: of the reads through agents in the steady phase.
-        pods_serving: the pods that answer requests, also on a NotReady node. It is None while a
-            fault has stopped nodes, because the events do not say which.
         kafka_returns_s: when the faults of the broker were healed.
         faults: the open faults, by name and target.
         links: the links as judged so far; None before the first judgement.
@@ -126,7 +123,6 @@ class RunState:
     values: dict[tuple[str, str], float | None] = field(default_factory=dict)
     p99_ms: float | None = None
     p99_steady_ms: float | None = None
-    pods_serving: int | None = None
     kafka_returns_s: tuple[float, ...] = ()
     faults: dict[tuple[str, str], OpenFault] = field(default_factory=dict)
     links: Sequence[LinkStatus] | None = None
@@ -248,7 +244,6 @@ class RunTracker:
         self._reads = {
             series: deque[Sample](maxlen=CONSUL_READS_KEPT_MAX) for series in CONSUL_READ_SERIES
         }
-        self._serving_pods = ServingPods()
         self._sized_at_s = 0.0
         self._node_stops = 0  # This many faults have stopped nodes, and are not healed yet.
         self._nodes_started_s = -math.inf
@@ -267,8 +262,6 @@ class RunTracker:
                     self.state.experiment = event["experiment"]
                 case "sample":
                     self._observe_sample(event)
-                case "pod" | "member_change":
-                    self._serving_pods.observe(event, stopped_nodes=set())
                 case "node":
                     return self._observe_node(event["node"], event["ready"], event.at_s)
                 case "phase" if event["state"] == "begin":
@@ -299,7 +292,6 @@ class RunTracker:
                 state,
                 at_s=at_s,
                 p99_ms=self._latest_p99_ms(at_s),
-                pods_serving=None if self._node_stops else self._serving_pods.count(set()),
                 begun=state.begun.copy(),
                 nodes=state.nodes.copy(),
                 rows={name: row.copy() for name, row in state.rows.items()},

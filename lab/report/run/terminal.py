@@ -137,8 +137,7 @@ def limit_line_for_scripts(limit: LimitResult) -> str:
 
 def verdict_line_for_scripts(verdict: Verdict) -> str:
     """Return a line such as `verdict held, expected held: as expected`."""
-    outcome = "as expected" if verdict.as_expected else "NOT as expected"
-    line = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {outcome}"
+    line = f"verdict {verdict.verdict}, expected {verdict.expected.verdict}: {verdict.comparison}"
     if verdict.has_missing_lines:
         line += "; LOG LINES ARE MISSING"
     return line

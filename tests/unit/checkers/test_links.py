@@ -481,14 +481,15 @@ def test_returns_and_false_positives_are_counted_after_the_steady_phase() -> Non
         "returns": 3,
         "members_returned": 2,
         "waves": 2,
-        "phantoms": 1,
+        "returns_of_dead_members": 1,
         "false_positive_events": 2,
         "members_falsely_failed": 1,
     }
     assert counts.items() <= story.link(5).evidence.items()
     older = baseline().members("a", 20, "failed").members("a", 105, "alive").link(5).evidence
     assert [
-        older[name] for name in ("returns", "phantoms", "false_positive_events", "fp_any_peak")
+        older[name]
+        for name in ("returns", "returns_of_dead_members", "false_positive_events", "fp_any_peak")
     ] == [1, None, None, None]
 
 

@@ -55,10 +55,26 @@ def test_a_pool_that_stays_poisoned_fires_links_5_and_10():
     assert "the gossip pool was still poisoned" in verdict.link(10).reason
 
 
-def test_dropped_deaths_alone_fire_the_link():
-    result = with_stand_in(cascade(), dropping=(150, 180)).link(5)
-    assert (result.fired_at_s, result.recovered_at_s) == (151, 180)
-    assert result.evidence["deaths_dropped"] == 3000
+def test_dropped_deaths_alone_are_no_poison():
+    result = with_stand_in(baseline(), dropping=(150, 180)).link(5)
+    assert (result.status, result.evidence["deaths_dropped"]) == ("quiet", 3000)
+
+
+def test_poison_dates_from_the_dropped_deaths_that_came_before_it():
+    result = with_stand_in(cascade(), dropping=(150, 190), phantoms=(165, 180)).link(5)
+    assert (result.fired_at_s, result.recovered_at_s) == (151, 190)
+
+
+def test_a_pool_is_not_clean_while_members_of_the_stand_in_live():
+    story = with_stand_in(cascade(), phantoms=(150, 200))
+    assert (
+        story.during("stand_in_members_alive", "pool", (141, 230), 9, 0).link(5).recovered_at_s
+        == 230
+    )
+    assert (
+        story.during("stand_in_members_alive", "pool", (141, END), 9, 0).link(5).recovered_at_s
+        is None
+    )
 
 
 def test_deaths_that_were_dropped_before_the_run_do_not_count():

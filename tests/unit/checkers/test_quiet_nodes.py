@@ -66,6 +66,11 @@ def test_a_cause_is_named_only_if_it_took_most_of_the_added_cpu(cores, words):
     assert words in story.link(3).reason.replace(NBSP, " ")
 
 
+def test_a_cause_is_not_extended_to_a_node_whose_figures_do_not_show_it():
+    story = fallen(0.12, 0.09, 0.02, 0.003).add(200, "node", node=STANDING, ready="Unknown")
+    assert "Consul's agents took 75 % of the CPU on 1 of them" in told(story)
+
+
 def test_busy_agents_are_no_cause_on_a_node_that_had_cpu_to_spare():
     story = fallen(0.12, 0.09, 0.02, 0.003).series("node_throttled_ratio", FALLING, lambda _: 0.1)
     assert "show no single cause" in told(story)

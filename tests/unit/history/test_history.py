@@ -1,5 +1,6 @@
 """Tests that a history keeps complete lines in order, also after disk errors."""
 
+import gzip
 import io
 import json
 import threading
@@ -206,6 +207,15 @@ def test_a_history_that_is_too_large_is_refused_at_once(path: Path) -> None:
     with path.open("wb") as file:
         file.truncate(HISTORY_BYTES_MAX + 1)
     with pytest.raises(Refused, match="the limit is 400 MB"):
+        History.read(path)
+
+
+@pytest.mark.parametrize("last_bytes", [b"\xff" * 4, b"\x01\0\0\0"], ids=["huge", "tiny"])
+def test_a_compressed_history_that_is_cut_off_says_so(path: Path, last_bytes: bytes) -> None:
+    """The last four bytes of a whole file are its size."""
+    whole = gzip.compress(b" " * 100 + last_bytes + b" " * 100, compresslevel=0)
+    path.with_suffix(".jsonl.gz").write_bytes(whole[: whole.index(last_bytes, 100) + 4])
+    with pytest.raises(Refused, match="the file is cut off"):
         History.read(path)
 
 

@@ -81,7 +81,7 @@ def domino():
             pods_moved,
             "held",
             0,
-            "After worker2 was lost, 3 pods moved to 2 nodes (3 never ran) and 1 pod stayed Pending; the other nodes stayed Ready.",
+            "After worker2 was lost, 3 pods moved to 2 nodes (3 never became Ready) and 1 pod stayed Pending; the other nodes stayed Ready.",
         ),
         (
             domino,
@@ -95,8 +95,7 @@ def domino():
             None,
             (
                 "1 node became NotReady and 4 of 50 pods were evicted. 3 replacement pods went to "
-                "worker3 and worker4, and none of them ran before the run ended; 1 more stayed "
-                "Pending. Meanwhile, the number of serving pods fell from 50 to 49."
+                "worker3 and worker4, and never became Ready; 1 more stayed Pending."
             ),
         ),
         (
@@ -134,7 +133,7 @@ def test_the_moves_are_told_in_order_of_time():
         (
             "At +60 s, worker2 was lost; that was the fault. At +70 s, 4 of its pods were evicted. "
             "Replacements: scheduled 2 to worker3 and 1 to worker4 (Pending until +90 s); "
-            "3 of these never ran; 1 left Pending."
+            "3 of these never became Ready; 1 left Pending."
         ),
         "At +100 s, worker3 was lost, 28 s after it had been given the last of 2 replacement pods. None of its pods was evicted.",
         "At +140 s, worker3 was lost again; it had been given no replacement pod since its return. None of its pods was evicted.",

@@ -45,7 +45,7 @@ CASES = [
     (
         unknown,
         "This run has no verdict",
-        "verdict unknown, expected",
+        "verdict unknown, expected held: inconclusive",
     ),
 ]
 

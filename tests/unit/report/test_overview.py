@@ -11,7 +11,6 @@ from lab.report.run import chain
 from lab.report.run.overview import NODE_STRIPS_MAX, Overview
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
-from lab.report.run.serving_pods import count_serving_pods
 from lab.report.run.strips import vault_instance_strips
 from tests.support.histories import (
     APP_NODES,
@@ -59,11 +58,11 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
     [
         (
             platform,
-            ["logs", "nodes", "serving", "consul", "vault", "backends", "requests", "deploys"],
+            ["logs", "nodes", "consul", "vault", "backends", "requests", "deploys"],
         ),
         (
             lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"),
-            ["logs", "nodes", "serving"],
+            ["logs", "nodes"],
         ),
         (
             lambda: (
@@ -124,38 +123,6 @@ def test_a_kubelet_that_needs_less_cpu_is_not_starved():
     story = with_system_cpu(baseline(), 0.01)
     assert (row_of(story, "cpu").figure, row_of(story, "cpu").is_bad) == ("not starved", False)
     assert "CPU" not in summarize_run(*story.judged())
-
-
-def test_evicted_pods_serve_until_they_stop_and_new_ones_from_when_they_join():
-    story = baseline().add(100, "node", node=APP_NODES[0], ready="Unknown")
-    for pod in ("app-00", "app-01"):
-        story.add(110, "pod", pod=pod, node=APP_NODES[0], change="evicting")
-    story.members(["app-00", "app-10"], 150, "left").add(
-        170, "pod", pod="app-01", node=APP_NODES[0], change="deleted"
-    )
-    story.add(111, "pod", pod="new", node=APP_NODES[1], change="scheduled").members(
-        ["new", "consul-0"], 190, "alive"
-    )
-    counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
-    assert [counts[at_s] for at_s in (90, 140, 160, 180, 200)] == [50, 50, 49, 48, 49]
-    assert (row_of(story, "serving").figure, row_of(story, "serving").is_bad) == (
-        "fell from 50 to 48",
-        True,
-    )
-
-
-def test_the_pods_of_a_stopped_node_do_not_serve():
-    fault = {"fault": "stop-node", "nodes": [APP_NODES[0]], "effects": ["nodes-stopped"]}
-    story = (
-        baseline()
-        .add(99, "fault", change="opened", **fault)
-        .add(100, "fault", change="injected", **fault)
-    )
-    story.add(130, "pod", pod="app-00", node=APP_NODES[0], change="evicting").add(
-        160, "fault", change="healed", **fault
-    )
-    counts = {sample.at_s: sample.value for sample in count_serving_pods(story.history())}
-    assert [counts[at_s] for at_s in (90, 110, 170)] == [50, 40, 49]
 
 
 @pytest.mark.parametrize(

@@ -83,7 +83,8 @@ def test_event_after_a_link_did_not_lead_to_it():
 
 
 def test_chart_of_pods_also_counts_those_that_serve():
-    [panel] = [panel for panel in build_panels(cascade().history()) if panel.id == "pods"]
+    history = cascade().with_platform().history()
+    [panel] = [panel for panel in build_panels(history) if panel.id == "pods"]
     counts = {
         line.label: next(point.value for point in line.unstacked_points if point.at_s >= 135)
         for line in panel.lines

@@ -19,16 +19,18 @@ def cascade_text(**layout):
 
 def test_the_summary_says_where_the_evicted_pods_went_and_that_none_ran():
     assert (
-        "All 10 replacement pods went to worker4, the first node to return, and none of them ran "
-        "before the run ended. The evicted pods kept serving until their nodes returned; then the number of "
-        "serving pods fell from 10 to 0."
+        "After 15 evictions in all, 10 replacement pods went to worker4, the first node to return, "
+        "and never became Ready. The evicted pods kept serving until a node returned; then the "
+        "balancer's healthy backends fell from 10 to 0."
     ) in cascade_text()
 
 
 def test_a_pod_that_waited_for_a_node_has_the_time_at_which_it_got_one():
     history = recorded("queries")
     lines = describe_losses(find_node_losses(history), IncidentClock.from_history(history).zero_s)
-    assert "4 to worker4 (Pending until +122 s); 4 of these never ran" in " ".join(lines[2].split())
+    assert "4 to worker4 (Pending until +122 s); 4 of these never became Ready" in " ".join(
+        lines[2].split()
+    )
 
 
 def test_the_first_sentence_has_the_lost_lines():
