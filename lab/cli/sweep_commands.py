@@ -1,8 +1,8 @@
 """Defines `lab sweep`, which compares variants of an experiment over several runs.
 
-An *arm* is a named set of changes (`--arm`, `--fix`). A *variant* combines one arm with one value
-of each varied field (`--vary`), and a *round* runs every variant once. This file turns the options
-into a `Study`, and `lab.studies.sweep` runs it.
+An *arm* is a named set of changes (`--arm`, `--fix`, `--runbook`). A *variant* combines one arm
+with one value of each varied field (`--vary`), and a *round* runs every variant once. This file
+turns the options into a `Study`, and `lab.studies.sweep` runs it.
 """
 
 import shlex
@@ -25,7 +25,7 @@ from lab.cli.options import (
 )
 from lab.cli.output import path_option, print_notices
 from lab.core.errors import Command, Refused
-from lab.core.formatting import pluralize
+from lab.core.formatting import join_with_and, pluralize
 from lab.experiments.load import read_source
 from lab.experiments.runbook_files import runbook_names
 from lab.live.console import LabConsole, terminal
@@ -33,7 +33,9 @@ from lab.studies.attempts import RUN_ATTEMPTS_MAX
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.fix import arms_with_fixes
 from lab.studies.own_shipper import refuse_unrunnable
+from lab.studies.runbooks import arms_and_stored_runs
 from lab.studies.study import Study
+from lab.studies.sweep import results
 from lab.studies.sweep.plan import StudyPlan, location_of, parse_variants
 
 if TYPE_CHECKING:
@@ -56,7 +58,7 @@ RunbooksOption = Annotated[
         "--runbook",
         "NAME",
         "a variant with this runbook or action, or a stored run; compared with doing nothing "
-        "by the time until the platform recovers, in recovery.html",
+        "by the time until the platform recovers",
         runbook_names,
     ),
 ]
@@ -138,16 +140,7 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
     the command again to retry. Ctrl-C heals all faults, then stops. `--world sim` uses all cores,
     or a Dask cluster.
     """
-    if runbooks:
-        has_other_variants = varied or arms or fixes
-        runs_elsewhere = scheduler or target or world == "sim"
-        if has_other_variants or runs_elsewhere or stop_early or seed != DEFAULT_SEED:
-            cause = "--runbook only works with --set, --repeat, --out and --dry-run"
-            raise Refused("compare runbooks", cause, "remove the other options")
-
-        _compare_runbooks(runbooks, experiment, changes or [], out, repeat, dry_run=dry_run)
-        return
-
+    runbook_arms, stored_runs = arms_and_stored_runs(runbooks or ())
     source = read_source(experiment)
     settings = tuple(changes or ())
     plan = StudyPlan(
@@ -156,26 +149,33 @@ def sweep(  # noqa: PLR0913  # Typer needs one parameter per option.
         varied=tuple(varied or ()),
         seed=seed,
         world=target.context.server if target else world,
-        arms=arms_with_fixes(source, settings, arms or (), fixes or ()),
+        arms=(*arms_with_fixes(source, settings, arms or (), fixes or ()), *runbook_arms),
     )
-    variants = parse_variants(plan.varied, plan.arms)
+    has_only_stored_runs = stored_runs and not plan.variant_columns
+    variants = [] if has_only_stored_runs else parse_variants(plan.varied, plan.arms)
 
     common_changes = changes_for_existing_cluster(source, settings) if target else settings
     loader = ExperimentLoader(source, common_changes).with_stored_experiments(plan, variants, out)
     experiments = {variant: loader.load(variant.settings) for variant in variants}
-    study = Study("sweep", out, plan, experiments)
+    study = Study("sweep", out, plan, experiments, stored_runs)
     _refuse_unsupported_sweep(study, world, scheduler, existing_cluster=target is not None)
+    if runbooks and any(loaded.hold for loaded in experiments.values()):
+        cause = "each run would wait for you to end it"
+        raise Refused(f"compare runbooks in {experiment}", cause, "add --set hold=false")
     print_notices(*experiments.values())
 
     console = terminal()
-    runner = container_runner(study, loader, console, target)
+    runner = container_runner(study, loader, console, target) if experiments else None
     study.claim_folder(console, dry_run=dry_run)
     if dry_run:
         _print_plan(study, runner, repeat, console)
-        return
-
-    with study.advising_to_continue():
-        _run_sweep(study, runner, repeat, console, scheduler, stop_early=stop_early)
+    elif has_only_stored_runs:
+        attempts = results.attempts_by_variant(study, runs=(), read=lambda _: [])
+        results.write_results(study, attempts, rounds=0)
+        results.print_results(study, attempts, console)
+    else:
+        with study.advising_to_continue():
+            _run_sweep(study, runner, repeat, console, scheduler, stop_early=stop_early)
 
 
 def container_runner(
@@ -191,28 +191,6 @@ def container_runner(
     return ContainerRunner(study, loader, console, target)
 
 
-def _compare_runbooks(
-    runbooks: list[str],
-    experiment: str,
-    changes: list[str],
-    out: Path,
-    repeat: int,
-    *,
-    dry_run: bool,
-) -> None:
-    # Other sweeps start faster without this import.
-    from lab.studies.runbooks import plan_comparison  # noqa: PLC0415
-
-    comparison = plan_comparison(runbooks, experiment, changes, out)
-    if dry_run:
-        comparison.print_plan(repeat, terminal())
-        return
-
-    unknown_runs = comparison.run(repeat, terminal())
-    if unknown_runs:
-        raise typer.Exit(UNKNOWN_VERDICT_EXIT_CODE)
-
-
 def _refuse_unsupported_sweep(
     study: Study, world: str, scheduler: str | None, *, existing_cluster: bool
 ) -> None:
@@ -220,6 +198,10 @@ def _refuse_unsupported_sweep(
         cause = "--scheduler only works with --world sim"
         advice = "add --world sim, or remove --scheduler"
         raise Refused(f"run on containers at {scheduler}", cause, advice)
+
+    if world == "sim" and study.stored_runs:
+        cause = "the page would call them simulated"
+        raise Refused("compare stored runs in the simulator", cause, "remove --world sim")
 
     if world == "sim" and _sets_seed(study):
         tried = "set the seed of simulated runs with --set or --vary"
@@ -242,6 +224,12 @@ def _print_plan(
 ) -> None:
     variants = pluralize(len(study.experiments), "variant")
     console.text(f"This would run {pluralize(rounds, 'round')} of {variants} in {study.folder}.")
+    for variant, experiment in study.experiments.items():
+        if variant.title and experiment.runbook:
+            actions = join_with_and([step.action for step in experiment.runbook])
+            console.line(f"{variant.title}: {pluralize(rounds, 'run')} with {actions}")
+    for name in study.stored_runs:
+        console.line(f"{name}: a stored run")
     if runner:
         runner.print_plan(list(study.experiments.values()), rounds)
 

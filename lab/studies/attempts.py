@@ -78,7 +78,7 @@ def read_attempts(folder: Path, name: str, round_number: int) -> list[Attempt]:
         label = name if number == 1 else f"{name}, attempt {number}"
         verdict = stored_verdict(attempt_folder)
         href = report_href(attempt_folder.name) if verdict else None
-        sizing = _read_run_sizing(attempt_folder, verdict)
+        sizing = read_run_sizing(attempt_folder, verdict)
         attempts.append(Attempt(label, verdict, href, sizing, round_number))
     return attempts
 
@@ -93,7 +93,7 @@ def _earlier_attempts(folder: Path) -> list[tuple[int, Path]]:
     return sorted(attempts)
 
 
-def _read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
+def read_run_sizing(folder: Path, verdict: Verdict | None) -> RunSizing:
     """Return an attempt's cells for the tables, such as `{"app_cap_cores": 0.24, ...}`."""
     try:
         record, steady_end_s = read_sizing(folder / HISTORY_FILE)

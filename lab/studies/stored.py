@@ -1,4 +1,4 @@
-"""Opens the folder of a study, which is a sweep, an edge search or a comparison of runbooks.
+"""Opens the folder of a study, which is a sweep or an edge search.
 
 A study writes its own page while it runs, so reading it needs no judging. If the page of a sweep
 or of a simulated edge search is missing, it is rendered again from the stored attempts.
@@ -15,7 +15,6 @@ from lab.core.errors import Refused
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.page import render_page
-from lab.studies import runbooks
 from lab.studies.attempts import read_attempts, run_name
 from lab.studies.study import DAMAGED_RECORD_ERRORS, PLAN_FILE, PlanRecord, Study
 from lab.studies.sweep import results
@@ -23,12 +22,7 @@ from lab.studies.sweep.plan import PlannedRun, StudyPlan, parse_variants
 from lab.studies.sweep.simulated_attempts import AttemptStore
 
 SWEEP = "sweep"
-_KIND_BY_RESULT_FILE = {"edge.json": "edge search", runbooks.TABLE_FILE: "comparison of runbooks"}
-_PAGE_FILE_BY_KIND = {
-    SWEEP: results.PAGE_FILE,
-    "edge search": "edge.html",
-    "comparison of runbooks": runbooks.PAGE_FILE,
-}
+_PAGE_FILE_BY_KIND = {SWEEP: results.PAGE_FILE, "edge search": "edge.html"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,8 +39,7 @@ class StoredStudy:
         if not os.path.isfile(folder / PLAN_FILE):  # noqa: PTH113
             return None
 
-        kinds = [kind for file, kind in _KIND_BY_RESULT_FILE.items() if (folder / file).is_file()]
-        return cls(folder, kinds[0] if kinds else SWEEP)
+        return cls(folder, "edge search" if (folder / "edge.json").is_file() else SWEEP)
 
     @property
     def page_file(self) -> Path:

@@ -9,7 +9,7 @@ conditions must not be mixed, so the study refuses to continue after any change.
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Literal, Self
 
@@ -19,6 +19,7 @@ from lab.core.errors import Aborted, Refused
 from lab.core.files import write_atomically
 from lab.experiments.experiment import Experiment
 from lab.live.console import LabConsole
+from lab.report.sweep.attempts import Attempt
 from lab.studies.attempts import completed_verdict
 from lab.studies.inputs import deployment_digests, input_digests
 from lab.studies.sweep.plan import PlannedRun, StudyPlan, Variant
@@ -83,12 +84,14 @@ class Study:
         folder: the folder with the plan, the runs and the results.
         plan: the arguments of the command.
         experiments: the experiment of each variant, in the order that the user gave.
+        stored_runs: the runs of other folders that a sweep shows beside its own, by name.
     """
 
     kind: Literal["sweep", "edge search"]
     folder: Path
     plan: StudyPlan
     experiments: Mapping[Variant, Experiment]
+    stored_runs: Mapping[str, Attempt] = field(default_factory=dict)
 
     @property
     def first_variant(self) -> Variant:

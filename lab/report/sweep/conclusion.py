@@ -12,8 +12,16 @@ from dataclasses import dataclass
 from lab.core.formatting import join_with_and, pluralize
 from lab.report.chain_figures import has_growing_backlog
 from lab.report.lost_lines import describe_extra_loss, worst_lost_share
-from lab.report.sweep.attempts import Attempt, AttemptsByVariant, counted_verdicts, has_broken_limit
+from lab.report.recovery_count import format_recoveries
+from lab.report.sweep.attempts import (
+    Attempt,
+    AttemptsByVariant,
+    completed_verdicts,
+    counted_verdicts,
+    has_broken_limit,
+)
 from lab.report.sweep.proportions import ERROR_RATE, compare_outcomes
+from lab.report.sweep.range_table import recovery_times_s
 
 _SENTENCES_BY_RESULT = {
     1: 'The hypothesis held more often with {names} than with "{first}".',
@@ -35,12 +43,14 @@ class Conclusion:
             often, and 0 if the runs cannot tell.
         winner: the variant that held more often than every other, if there is one.
         remarks: sentences about attempts that were left out, and variants that held at a cost.
+        recoveries: how often each variant ended a collapse, if all runs timed their recovery.
     """
 
     first: str
     against_first: dict[str, int]
     winner: str | None
     remarks: tuple[str, ...] = ()
+    recoveries: tuple[str, ...] = ()
 
     @classmethod
     def from_attempts(cls, attempts: AttemptsByVariant) -> "Conclusion":
@@ -69,7 +79,9 @@ class Conclusion:
             else:
                 against_first[name] = 0
 
-        return cls(first, against_first, winner, tuple(_remarks(variants)))
+        times_s = recovery_times_s(completed_verdicts(attempts))
+        recoveries = tuple(f"{name}: {format_recoveries(times_s[name])}" for name in times_s)
+        return cls(first, against_first, winner, tuple(_remarks(variants)), recoveries)
 
     @property
     def is_decided(self) -> bool:
@@ -82,7 +94,9 @@ class Conclusion:
         """Return the conclusion in sentences, or "" if there is only one variant."""
         if not self.against_first:
             return ""
-        return " ".join([self._describe_comparison(), *self.remarks])
+
+        recovered = [f"Recovered with {'; '.join(self.recoveries)}."] if self.recoveries else []
+        return " ".join([*recovered, self._describe_comparison(), *self.remarks])
 
     def _describe_comparison(self) -> str:
         if self.winner is not None:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
-from lab.report.sweep import pool_table, range_table, sizing_table
+from lab.report.sweep import pool_table, range_table, recovery_table, sizing_table
 from lab.report.sweep.attempts import (
     Attempt,
     AttemptsByVariant,
@@ -94,9 +94,10 @@ def render_page(
         attempts=labelled_attempts(attempts),
         uncounted=uncounted,
         conclusion=Conclusion.from_attempts(attempts).describe(),
-        ranges=range_table.table_cells(counted),
-        ranges_title=range_table.TITLE,
-        ranges_caption=range_table.caption(counted),
+        tables=[
+            (range_table.TITLE, range_table.table_cells(counted), range_table.caption(counted)),
+            (recovery_table.TITLE, *recovery_table.table_and_caption(attempts)),
+        ],
         sizing=sizing_table.table_cells(fields, attempts),
         sizing_caption=sizing_table.CAPTION,
         total=len(all_counted),

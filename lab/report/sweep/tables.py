@@ -15,6 +15,7 @@ from lab.report.sweep import (
     link_table,
     pool_table,
     range_table,
+    recovery_table,
     shipper_table,
     sizing_table,
 )
@@ -41,6 +42,8 @@ def render_markdown(
 
     ranges = range_table.table_cells(runs)
     paragraphs = table_section(f"**{range_table.TITLE}**", ranges, range_table.caption(runs))
+    recoveries, caption = recovery_table.table_and_caption(attempts)
+    paragraphs += table_section(f"**{recovery_table.TITLE}**", recoveries, caption)
 
     chain = "\n".join(link_table.markdown_table(fields, runs))
     if simulated:

@@ -37,6 +37,10 @@ def attempts_by_variant(
     }
     for run in runs:
         attempts[run.variant.values] += read(run)
+
+    # A stored run has a name, but no value of a varied field.
+    for name, attempt in study.stored_runs.items():
+        attempts[name, *["-"] * (len(study.plan.variant_columns) - 1)] = [attempt]
     return attempts
 
 
@@ -46,7 +50,7 @@ def write_results(study: Study, attempts: AttemptsByVariant, rounds: int) -> Non
     A run that is missing in the first `rounds` rounds is an error in the JUnit file.
     """
     plan = study.plan
-    columns = plan.variant_columns
+    columns = plan.variant_columns or (["arm"] if study.stored_runs else [])
     simulated = plan.is_simulated
 
     table = render_markdown(columns, attempts, simulated=simulated)
@@ -54,7 +58,8 @@ def write_results(study: Study, attempts: AttemptsByVariant, rounds: int) -> Non
     write_atomically(study.folder / CSV_FILE, render_csv(columns, attempts, simulated=simulated))
     page = render_page(plan.experiment, plan.changes, columns, attempts, simulated=simulated)
     write_atomically(study.folder / PAGE_FILE, page)
-    write_atomically(study.folder / JUNIT_FILE, _render_junit(study, attempts, rounds))
+    if study.experiments:
+        write_atomically(study.folder / JUNIT_FILE, _render_junit(study, attempts, rounds))
 
 
 def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole) -> None:
@@ -70,7 +75,7 @@ def print_results(study: Study, attempts: AttemptsByVariant, console: LabConsole
     )
     conclusion = Conclusion.from_attempts(attempts)
     # More runs help only if variants were compared with the first one, and that is still open.
-    if conclusion.against_first and not conclusion.is_decided:
+    if study.experiments and conclusion.against_first and not conclusion.is_decided:
         console.text(
             "Next: run the same command with a higher --repeat. It keeps the finished runs."
         )
@@ -96,7 +101,8 @@ def _render_junit(study: Study, attempts: AttemptsByVariant, rounds: int) -> byt
     controls = counted_verdicts(attempts[study.first_variant.values])
 
     cases = []
-    for values, variant_attempts in attempts.items():
+    for values in (variant.values for variant in study.experiments):
+        variant_attempts = attempts[values]
         latest_by_round = {attempt.round: attempt for attempt in variant_attempts}
         for attempt in variant_attempts:
             name = f"{attempt.label(', '.join(values))}: the run is as expected"

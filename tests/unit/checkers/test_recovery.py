@@ -1,20 +1,21 @@
 """Tests the verdict on the recovery, its report and the comparison of runbooks, on made-up histories."""
 
 import csv
+import inspect
+import re
 
 import pytest
 
 from lab.backends.judging import exit_code_of, judge_and_report
+from lab.cli.sweep_commands import sweep
 from lab.core.errors import Refused
 from lab.core.formatting import NBSP
 from lab.experiments.load import load_experiment
 from lab.experiments.runbook_files import load_runbook
 from lab.history.history import History
-from lab.live.console import terminal
 from lab.report.run.page import render_report
 from lab.report.run.sentence import summarize_run
 from lab.runner.link_judge import judge_so_far
-from lab.studies.runbooks import plan_comparison
 from tests.support import histories
 from tests.support.histories import END
 from tests.support.screens import result_text
@@ -24,7 +25,7 @@ BACK_S = 184.0
 
 
 def compare_runbooks(runbooks, out, repeat=1):
-    assert not plan_comparison(runbooks, "rehearsal", [], out).run(repeat, terminal())
+    inspect.unwrap(sweep)("rehearsal", out, runbooks=runbooks, repeat=repeat, target=None)
 
 
 def acted(story, action, started_s, ended_s=None, *, step=0, **trigger):
@@ -231,14 +232,12 @@ def test_stored_runs_are_compared_with_their_control(tmp_path):
         [str(histories.store(story.history(), tmp_path / name)) for name, story in stories.items()],
         tmp_path / "out",
     )
-    rows = [
-        line.split(" | ")[:2]
-        for line in (tmp_path / "out" / "recovery.md").read_text().splitlines()[2:4]
-    ]
-    assert rows == [["| none (stored)", "not within 160 s"], ["| cpu (stored)", "54 s"]]
-    assert (tmp_path / "out" / "recovery.html").read_text().count(
-        "<polyline"
-    ) == 2 * 3  # These runs have no requests to chart.
+    table = (tmp_path / "out" / "table.md").read_text()
+    assert "| none (stored), round 1 | not within 160 s |" in table
+    assert re.search(r"\| cpu \(stored\), round 1 \| 54 s \|.* \+0 \|", table)
+    page = (tmp_path / "out" / "sweep.html").read_text()
+    assert "Recovered with cpu (stored): 1 of 1 collapse; none (stored): 0 of 1" in page
+    assert f'href="{(tmp_path / "cpu/report.html").as_uri()}"' in page
 
 
 @pytest.mark.slow
@@ -265,11 +264,11 @@ def test_the_command_runs_each_runbook_and_the_control_once_and_can_be_continued
     for _ in range(2):
         compare_runbooks(["shed-queries"], tmp_path)
     assert sorted(ran) == ["do-nothing", "shed-queries"]
-    assert "| shed-queries | 54 s |" in (tmp_path / "recovery.md").read_text()
+    assert "| shed-queries, round 1 | 54 s |" in (tmp_path / "table.md").read_text()
     assert f"| recovered after | not seen | 54{NBSP}s |" in (tmp_path / "table.md").read_text()
     with (tmp_path / "runs.csv").open() as rows:
         assert [row["recovered_after_s"] for row in csv.DictReader(rows)] == ["inf", "54"]
-    assert 'href="01-do-nothing/report.html"' in (tmp_path / "recovery.html").read_text()
+    assert 'href="01-do-nothing/report.html"' in (tmp_path / "sweep.html").read_text()
 
 
 @pytest.mark.slow
@@ -292,12 +291,12 @@ def test_a_run_that_never_collapsed_is_no_recovery(tmp_path, monkeypatch, collap
     ):
         monkeypatch.setattr(f"lab.studies.containers.ContainerRunner.{name}", fake)
     compare_runbooks(["shed-queries"], tmp_path, repeat=collapses + 1)
-    for name in ("recovery.md", "recovery.html", "table.md", "sweep.html"):
+    for name in ("table.md", "sweep.html"):
         text = (tmp_path / name).read_text()
         assert f"{collapses} of {collapses} collapses" in text, name
         assert f"0 of {collapses + 1} collapses" in text, name
         assert ("Not decided: a comparison needs 3 collapses" not in text) == is_decided, name
-    assert "| shed-queries | no collapse |" in (tmp_path / "recovery.md").read_text()
+    assert "| shed-queries, round 1 | no collapse |" in (tmp_path / "table.md").read_text()
     with (tmp_path / "runs.csv").open() as rows:
         assert [row["recovered_after_s"] for row in csv.DictReader(rows)][collapses + 1 :] == [
             "",

@@ -114,16 +114,15 @@ def test_report_shows_a_sweep_and_other_commands_point_to_it(backends, lab):
         assert "try: lab report here" in lab(command, "here").text
 
 
-def test_runbooks_are_compared_only_with_each_other(lab: Lab) -> None:
+def test_runbooks_are_arms_like_any_other(lab: Lab) -> None:
     common = ("--repeat", "2", "--out", "here", "--dry-run")
     planned = lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *common)
     assert (planned.code, "add-app-cpu" in planned.text) == (0, True)
-    assert (
-        lab(
-            "sweep", "rehearsal", "--runbook", "add-app-cpu", "--vary", "outage_s=1,2", *common
-        ).code
-        == 2
-    )
+    varied = ("--vary", "recovery_s=200,300", "--seed", "1")
+    planned = lab("sweep", "rehearsal", "--runbook", "add-app-cpu", *varied, *common)
+    assert (planned.code, "2 rounds of 4 variants" in planned.text) == (0, True)
+    held = lab("sweep", "rehearsal", "--runbook", "add-app-cpu", "--set", "hold=true", *common)
+    assert (held.code, "--set hold=false" in held.text) == (2, True)
 
 
 @pytest.mark.slow

@@ -7,7 +7,8 @@ from lab.backends.dispatch import refuse_unsupported
 from lab.core.errors import Refused
 from lab.experiments.load import load_experiment
 from lab.experiments.runbook_files import RUNBOOKS, load_runbook, runbook_names, runbook_override
-from lab.studies.runbooks import plan_comparison
+from lab.studies.runbooks import arms_and_stored_runs
+from lab.studies.sweep.plan import parse_variants
 
 
 def load_text(tmp_path, text):
@@ -97,11 +98,10 @@ def test_an_action_is_refused_where_it_cannot_work():
 
 def test_the_control_does_nothing_at_the_time_of_the_first_action(tmp_path):
     load_text(tmp_path, "runbook: [{action: scale-app, after_link: 3, wait_s: 5}]")
-    study = plan_comparison(
-        [str(tmp_path / "mine.yaml"), "add-app-cpu"], "rehearsal", [], tmp_path / "out"
-    ).study
+    arms, _ = arms_and_stored_runs([str(tmp_path / "mine.yaml"), "add-app-cpu"])
     firsts = {
-        variant.title: experiment.runbook[0] for variant, experiment in study.experiments.items()
+        variant.title: load_experiment("rehearsal", variant.settings).runbook[0]
+        for variant in parse_variants((), arms)
     }
     assert {name: (step.action, step.after_link, step.wait_s) for name, step in firsts.items()} == {
         "do-nothing": ("do-nothing", 3, 5),
