@@ -7,6 +7,7 @@ from pathlib import Path
 
 from lab.core.errors import Command, Refused
 from lab.core.stored import find_stored, open_stored
+from lab.history.format_1 import Upgrader
 from lab.history.history import HISTORY_FILE, Event
 from lab.history.reader import UNREADABLE, parse_event, refuse_too_large, unreadable_history_error
 
@@ -23,6 +24,7 @@ class HistoryTail:
         self._offset = 0
         self._partial_line = b""
         self._line_number = 0
+        self._upgrader = Upgrader()
 
     @classmethod
     def for_run(cls, run: Path) -> "HistoryTail":
@@ -58,7 +60,7 @@ class HistoryTail:
                 what = f"read the history {self._path}"
                 cause = f"line {self._line_number} is not an event: {error}"
                 raise Refused(what, cause, "restore the file") from error
-        return events
+        return list(self._upgrader.upgrade(events))
 
     def _read_new_lines(self) -> list[bytes]:
         """Return the new complete lines, and keep an incomplete last one for the next call."""

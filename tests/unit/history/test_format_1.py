@@ -4,6 +4,7 @@ import pytest
 
 from lab.experiments.load import load_experiment
 from lab.history.history import HISTORY_FILE, Event, History
+from lab.history.tail import HistoryTail
 from lab.report.folder import name_run, read_header
 from tests.support import histories
 
@@ -72,7 +73,7 @@ def test_every_reader_gets_the_same_events_and_new_kinds_pass(tmp_path):
         growing.extend([event])
 
     assert whole.events != stored.events
-    assert whole.events == growing.events
+    assert whole.events == growing.events == HistoryTail.for_run(folder).read_new_events()
     assert History(whole.events).events == whole.events
     assert read_header(folder) == whole.header.fields
     assert whole.first_event("newer_kind").fields == {"figure": 1}
