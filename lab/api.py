@@ -19,7 +19,6 @@ import numpy as np
 from numpy.typing import NDArray
 
 from lab.alerts.result import AlertReport
-from lab.alerts.rules import DEFAULT_INTERVAL_S
 from lab.backends.judging import JudgedRun
 from lab.backends.stored_result import StoredResult
 from lab.checkers.incident_clock import IncidentClock
@@ -28,7 +27,7 @@ from lab.checkers.result import LinkResult
 from lab.checkers.series import by_target
 from lab.checkers.verdict import Verdict
 from lab.core.errors import LabError, Refused
-from lab.core.paths import expand_user, package_install_command, resolve_in_project
+from lab.core.paths import expand_user, package_install_command
 from lab.core.series import find_series
 from lab.deployments.writer_pods import DEFAULT_WRITERS, WriterPods
 from lab.experiments.shipper import ShipperInput
@@ -183,27 +182,17 @@ def judge(folder: str | Path) -> StoredResult:
 
 
 def check_alerts(
-    *runs: str | Path, rules: Sequence[str | Path] = (), interval_s: float = DEFAULT_INTERVAL_S
+    run: str | Path, *runs: str | Path, rules: Sequence[str | Path] = ()
 ) -> AlertReport:
-    """Evaluate Prometheus' rules on stored runs, like `lab alerts`, without writing files.
-
-    Args:
-        runs: folders of runs on containers.
-        rules: rule files, files with PrometheusRule objects, and folders; default: the lab's rules.
-        interval_s: the time between two evaluations, for groups without an `interval`.
+    """Evaluate rule files and folders on stored runs, like `lab alerts`, without writing files.
 
     Raises:
         LabError: a rule is wrong, a run has no standard metrics, or Prometheus is unavailable.
     """
     from lab.alerts.check import check_runs  # noqa: PLC0415  # This loads the image builder.
 
-    if not runs or interval_s < 1:
-        cause = "that needs at least one run, and an interval_s of at least 1"
-        raise Refused("test alerts", cause, 'check_alerts("runs/cascade", rules=["rules.yaml"])')
-
-    folders = [expand_user(folder) for folder in runs]
-    rule_paths = [resolve_in_project(path) for path in _as_names(rules)]
-    checked = check_runs(folders, rule_paths, interval_s, terminal(on_stderr=True))
+    folders = [expand_user(folder) for folder in (run, *runs)]
+    checked = check_runs(folders, _as_names(rules), terminal(on_stderr=True))
     return AlertReport(runs=[result for _, result in checked])
 
 

@@ -10,18 +10,12 @@ from dataclasses import dataclass
 
 @dataclass
 class Activation:
-    """Holds when one series became pending and was last seen, and when it fired and ended."""
+    """Holds when one series became pending, was last seen, ended, and fired if it did."""
 
     begin_s: float
     last_true_s: float
+    end_s: float
     fired_s: float | None = None
-    end_s: float | None = None
-
-    def state_at(self, at_s: float) -> str | None:
-        """Return "pending" or "firing", or None outside of this activation."""
-        if at_s < self.begin_s or (self.end_s is not None and at_s >= self.end_s):
-            return None
-        return "pending" if self.fired_s is None or at_s < self.fired_s else "firing"
 
 
 def find_activations(
@@ -36,7 +30,7 @@ def find_activations(
         if at_s in true_at_s:
             false_since_s = None
             if active is None:
-                active = Activation(at_s, at_s)
+                active = Activation(at_s, at_s, end_s=times_s[-1])
                 activations.append(active)
             active.last_true_s = at_s
             if active.fired_s is None and round(at_s - active.begin_s, 3) >= for_s:

@@ -5,11 +5,7 @@ from collections.abc import Iterator
 from lab.alerts.result import AlertReport, RunAlerts
 from lab.report.exports.junit import JunitCase, Outcome, render_junit_xml
 
-_OUTCOME_BY_WARNING: dict[bool | None, Outcome] = {
-    True: "passed",
-    False: "failure",
-    None: "skipped",
-}
+_OUTCOMES: dict[bool | None, Outcome] = {True: "passed", False: "failure", None: "skipped"}
 
 
 def junit_xml(report: AlertReport) -> bytes:
@@ -20,7 +16,7 @@ def junit_xml(report: AlertReport) -> bytes:
 
 
 def _cases_of(run: RunAlerts) -> Iterator[JunitCase]:
-    outcome = _OUTCOME_BY_WARNING[run.warned_in_time]
+    outcome = _OUTCOMES[run.warned_in_time]
     yield JunitCase(f"{run.run}: an alert warns in time", outcome, run.conclusion())
 
     for alert in run.alerts:

@@ -40,9 +40,6 @@ class _OverviewWithAlerts(Overview):
 def render_alerts_page(run: JudgedRun, result: RunAlerts) -> str:
     """Render the page, which is one file that works offline."""
     overview = _OverviewWithAlerts.of_judged_run(run.history, run.verdict)
-    context = {
-        "result": result,
-        "counts": describe_counts(result),
-        "overview": replace(overview, alerts=result.alerts),
-    }
+    overview = replace(overview, alerts=result.alerts)
+    context = {"result": result, "counts": describe_counts(result), "overview": overview}
     return render_with(_ENVIRONMENT.get_template("alerts.html.j2"), None, context)

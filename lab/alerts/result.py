@@ -9,16 +9,14 @@ from pydantic import BaseModel, computed_field
 
 from lab.core.formatting import offset
 
-NO_WARNING_EXIT_CODE = 1
-
 Status = Literal["fired", "noise", "pending", "quiet", "no data"]
 STATUSES: tuple[Status, ...] = ("fired", "noise", "pending", "quiet", "no data")
 
 
 class AlertPeriod(BaseModel):
-    """Says from when to when at least one series of an alert was pending, or was firing."""
+    """Says from when to when at least one series of an alert was "pending", or was "firing"."""
 
-    state: Literal["pending", "firing"]
+    state: str
     begin_s: float
     end_s: float
 
@@ -33,7 +31,7 @@ class AlertResult(BaseModel):
         lead_s: how long before the first NotReady node it fired. It is negative if it fired later.
         pending_s: the longest time for which it was pending, if it never fired.
         missing: the metrics that it reads and that the run lacks.
-        error: why at least one of its evaluations failed.
+        error: why its evaluation failed.
     """
 
     name: str
@@ -52,8 +50,11 @@ class AlertResult(BaseModel):
     def describe(self) -> str:
         """Return the details of the status, such as "at +12 s, 9 s before the first NotReady"."""
         details = []
-        if self.status == "fired":
-            details.append(f"at {offset(self.fired_at_s)}{self._describe_lead()}")
+        if self.lead_s is not None:
+            lead = f"{abs(self.lead_s):.0f} s {'before' if self.lead_s > 0 else 'after'}"
+            details.append(f"at {offset(self.fired_at_s)}, {lead} the first NotReady")
+        elif self.status == "fired":
+            details.append(f"at {offset(self.fired_at_s)}")
         elif self.status == "noise":
             details.append("its condition already holds in the steady phase")
         elif self.pending_s is not None:
@@ -65,24 +66,14 @@ class AlertResult(BaseModel):
             details.append(f"the run lacks {', '.join(self.missing)}")
         return "; ".join(details)
 
-    def _describe_lead(self) -> str:
-        if self.lead_s is None:
-            return ""
-        side = "before" if self.lead_s > 0 else "after"
-        return f", {abs(self.lead_s):.0f} s {side} the first NotReady"
-
 
 class RunAlerts(BaseModel):
     """Holds the alerts of one run, in the order of `STATUSES` and then of time.
 
-    Args:
-        run: the run's folder.
-        zero: the event from which the times count.
-        notes: what the run's timers and time-lapse do to the leads.
+    The times count from the event `zero`, and `notes` say what the run's timers do to the leads.
     """
 
     run: str
-    experiment: str
     zero: str
     first_not_ready_s: float | None
     first_eviction_s: float | None
@@ -93,9 +84,7 @@ class RunAlerts(BaseModel):
     @property
     def warned_in_time(self) -> bool | None:
         """Return whether an alert fired before any eviction, or None if no node was lost."""
-        if self.first_not_ready_s is None:
-            return None
-        return bool(self._timely_alerts())
+        return None if self.first_not_ready_s is None else bool(self._timely_alerts())
 
     def with_status(self, status: Status) -> list[AlertResult]:
         return [alert for alert in self.alerts if alert.status == status]
@@ -132,5 +121,4 @@ class AlertReport(BaseModel):
     @property
     def exit_code(self) -> int:
         """Return 1 if a run lost nodes and no alert warned in time, and otherwise 0."""
-        is_unwarned = any(run.warned_in_time is False for run in self.runs)
-        return NO_WARNING_EXIT_CODE if is_unwarned else 0
+        return int(any(run.warned_in_time is False for run in self.runs))

@@ -5,72 +5,65 @@ This module checks the fields, and names the line of a wrong one. Prometheus che
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Any, Self, TypeVar
 
-from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, ValidationError, model_validator
+from pydantic import BaseModel, BeforeValidator, Field, ValidationError, model_validator
 from ruamel.yaml.error import MarkedYAMLError
 
 from lab.core.errors import Command, Refused
 from lab.core.text import decode_unicode
-from lab.experiments.yaml_source import (
-    PARSER_ERRORS,
-    refuse_excessive_aliases,
-    scalars_as_text_parser,
-    to_plain_data,
-)
+from lab.experiments import yaml_source
 
 DEFAULT_INTERVAL_S = 30.0
 """kube-prometheus-stack evaluates a group without an `interval` this often."""
 
 FILE_BYTES_MAX = 5_000_000
-"""Chosen: a file of this size has about 5,000 rules, and takes half a minute to parse."""
+"""Chosen: a file of this size has about 5,000 rules."""
 
-RULE_SUFFIXES = frozenset({".yaml", ".yml", ".json", ".rules"})
-_GROUPS_PATTERN = re.compile(r"""\bgroups["']?\s*:""")
+_SUFFIXES = frozenset({".yaml", ".yml", ".json", ".rules"})
 _SECONDS_BY_UNIT = {"y": 31536000, "w": 604800, "d": 86400, "h": 3600, "m": 60, "s": 1, "ms": 0.001}
-_DURATION_PATTERN = re.compile("".join(rf"(?:(\d{{1,9}}){unit})?" for unit in _SECONDS_BY_UNIT))
-_TEMPLATE_ADVICE = "correct the YAML; render a chart first: " + Command("helm template CHART")
+_DURATION_PATTERN = re.compile("0|" + "".join(rf"(?:(\d{{1,9}}){u})?" for u in _SECONDS_BY_UNIT))
 
 
-def parse_duration_s(text: object) -> float:
-    """Return the seconds of a duration such as `1h30m`, or raise `ValueError`."""
-    if text in (None, "0"):
-        return 0.0
-    match = _DURATION_PATTERN.fullmatch(str(text))
-    if not text or not match:
+def _parse_duration_s(text: object) -> float:
+    match = _DURATION_PATTERN.fullmatch(str(text or ""))
+    if not match:
         raise ValueError(f"{text!r} is not a duration such as 30s, 5m or 1h30m")
     amounts = zip(match.groups("0"), _SECONDS_BY_UNIT.values(), strict=True)
     return sum(int(amount) * unit_s for amount, unit_s in amounts)
 
 
-_Seconds = Annotated[float, BeforeValidator(parse_duration_s)]
-_LabelName = Annotated[str, Field(pattern=r"^[a-zA-Z_][a-zA-Z0-9_]*$")]
+_Seconds = Annotated[float, BeforeValidator(_parse_duration_s)]
+_Texts = Annotated[dict[str, str], BeforeValidator(lambda texts: texts or {})]
+_Model = TypeVar("_Model", bound=BaseModel)
 
 
-class _Fields(BaseModel):
-    model_config = ConfigDict(extra="forbid", frozen=True)
+class Group(BaseModel, extra="forbid"):
+    """Holds the settings of a rule's group."""
 
-    labels: dict[_LabelName, str | None] | None = None
-
-
-class _GroupFields(_Fields):
     name: str
     interval: _Seconds = 0
+    labels: _Texts = {}
+
+    # These fields are valid, but the lab does not apply them.
+    limit: int | None = None
     query_offset: _Seconds = 0
-    limit: int = 0
-    rules: list[Any] | None = None
-    partial_response_strategy: str | None = None  # Only Thanos reads this field.
+    partial_response_strategy: str | None = None
 
 
-class _RuleFields(_Fields):
+class Rule(BaseModel, extra="forbid"):
+    """Holds an alerting or a recording rule. `source` is its place, as in "rules.yaml:12"."""
+
+    source: str
+    group: Group
     alert: str | None = None
     record: str | None = Field(None, pattern=r"^[a-zA-Z_:][a-zA-Z0-9_:]*$")
     expr: str
     for_s: _Seconds = Field(0, alias="for")
-    keep_firing_for: _Seconds = 0
-    annotations: dict[str, str | None] | None = None
+    keep_firing_for_s: _Seconds = Field(0, alias="keep_firing_for")
+    labels: _Texts = {}
+    annotations: _Texts = {}
 
     @model_validator(mode="after")
     def _require_one_name(self) -> Self:
@@ -79,106 +72,53 @@ class _RuleFields(_Fields):
         return self
 
 
-_Model = TypeVar("_Model", bound=_Fields)
-
-
-@dataclass(frozen=True, eq=False)
-class Rule:
-    """Holds an alerting or a recording rule, with the settings of its group.
-
-    Args:
-        name: the name of the alert, or of the recorded metric.
-        source: the file and the line, as in "rules.yaml:12".
-        limit: an evaluation with more series than this fails.
-    """
-
-    name: str
-    is_alert: bool
-    expression: str
-    source: str
-    labels: Mapping[str, str]
-    annotations: Mapping[str, str]
-    for_s: float
-    keep_firing_for_s: float
-    interval_s: float
-    query_offset_s: float
-    limit: int | None
-
-
-def load_rules(paths: Sequence[Path], interval_s: float = DEFAULT_INTERVAL_S) -> list[Rule]:
-    """Return the rules of these files and folders. `interval_s` is for groups that have none.
-
-    Raises:
-        Refused: a path has no rules, a file or a rule is wrong, or no rule is an alert.
-    """
+def load_rules(paths: Sequence[Path]) -> list[Rule]:
+    """Return the rules of these files and folders, or raise `Refused` for the first mistake."""
     rules_by_file: dict[Path, list[Rule]] = {}
     for path in paths:
         files = [path]
         if path.is_dir():
-            files = [
-                file for file in sorted(path.rglob("*")) if file.suffix.lower() in RULE_SUFFIXES
-            ]
+            files = [file for file in sorted(path.rglob("*")) if file.suffix.lower() in _SUFFIXES]
 
-        found = {file.resolve(): list(_read_file(file, interval_s)) for file in files}
+        found = {file.resolve(): list(_read_file(file)) for file in files}
         if not any(found.values()):
             cause = "it has neither `groups` with rules nor a PrometheusRule"
-            advice = "save those of your cluster: " + Command(
-                "kubectl get prometheusrules --all-namespaces --output yaml > rules.yaml"
-            )
-            raise Refused(f"read the rules in {path}", cause, advice)
+            save = Command("kubectl get prometheusrules --all-namespaces -o yaml > rules.yaml")
+            raise Refused(f"read the rules in {path}", cause, "save your cluster's: " + save)
         rules_by_file |= found
 
     rules = [rule for of_file in rules_by_file.values() for rule in of_file]
-    if not any(rule.is_alert for rule in rules):
+    if not any(rule.alert for rule in rules):
         raise Refused("test the rules", "all are recording rules", "add the files with your alerts")
     return rules
 
 
-def _read_file(file: Path, interval_s: float) -> Iterator[Rule]:
+def _read_file(file: Path) -> Iterator[Rule]:
     for holder in _find_group_holders(_parse_documents(file)):
         for group_node in _list_in(holder, "groups", file):
-            group = _validate(_GroupFields, group_node, file)
-            for rule_node in _list_in(group_node, "rules", file):
-                fields = _validate(_RuleFields, rule_node, file)
-                yield Rule(
-                    name=str(fields.alert or fields.record),
-                    is_alert=bool(fields.alert),
-                    expression=fields.expr,
-                    source=_position(file, rule_node),
-                    labels=_as_texts(group.labels) | _as_texts(fields.labels),
-                    annotations=_as_texts(fields.annotations),
-                    for_s=fields.for_s,
-                    keep_firing_for_s=fields.keep_firing_for,
-                    interval_s=group.interval or interval_s,
-                    query_offset_s=group.query_offset,
-                    limit=group.limit or None,
-                )
+            group = _validate(Group, group_node, file)
+            for node in _list_in(group_node, "rules", file):
+                yield _validate(Rule, node, file, source=_position(file, node), group=group)
 
 
 def _parse_documents(file: Path) -> list[Any]:
     what = f"read the rules in {file}"
+    advice = "correct the YAML; a chart must be rendered first: " + Command("helm template CHART")
     try:
-        with file.open("rb") as stream:
-            raw = stream.read(FILE_BYTES_MAX + 1)
+        if file.stat().st_size > FILE_BYTES_MAX:
+            raise Refused(what, f"it has more than {FILE_BYTES_MAX / 1e6:g} MB", "split the file")
+        text = decode_unicode(file.read_bytes(), what, "save the file as UTF-8")
+        if not re.search(r"""\bgroups["']?\s*:""", text):  # A folder may have other manifests.
+            return []
+        yaml_source.refuse_excessive_aliases(text, what)
+        return list(yaml_source.scalars_as_text_parser().load_all(text))
     except OSError as error:
-        advice = "give --rules a file or a folder that you can read"
-        raise Refused(what, error.strerror or str(error), advice) from error
-    if len(raw) > FILE_BYTES_MAX:
-        raise Refused(what, f"it has more than {FILE_BYTES_MAX / 1e6:g} MB", "split the file")
-
-    text = decode_unicode(raw, what, "save the file as UTF-8")
-    if not _GROUPS_PATTERN.search(text):  # A folder of manifests has many other files.
-        return []
-
-    try:
-        refuse_excessive_aliases(text, what)
-        return list(scalars_as_text_parser().load_all(text))
+        raise Refused(what, str(error.strerror), "give --rules a file or a folder") from error
     except MarkedYAMLError as error:
-        mark = error.problem_mark or error.context_mark
-        cause = f"{file}:{mark.line + 1}: {error.problem or error.context}"
-        raise Refused(what, cause, _TEMPLATE_ADVICE) from error
-    except PARSER_ERRORS as error:
-        raise Refused(what, f"it is not YAML: {error}", _TEMPLATE_ADVICE) from error
+        line = (error.problem_mark or error.context_mark).line + 1
+        raise Refused(what, f"{file}:{line}: {error.problem or error.context}", advice) from error
+    except yaml_source.PARSER_ERRORS as error:
+        raise Refused(what, f"it is not YAML: {error}", advice) from error
 
 
 def _find_group_holders(documents: Sequence[Any]) -> Iterator[Any]:
@@ -201,9 +141,10 @@ def _list_in(parent: Any, field: str, file: Path) -> list[Any]:
     return entries
 
 
-def _validate(model: type[_Model], node: Any, file: Path) -> _Model:
+def _validate(model: type[_Model], node: Any, file: Path, **more_fields: object) -> _Model:
     try:
-        return model.model_validate(to_plain_data(node))
+        fields = {name: value for name, value in node.items() if name != "rules"}
+        return model.model_validate(yaml_source.to_plain_data(fields) | more_fields)
     except ValidationError as error:
         # A misspelt field is also a missing one, but only the former has a line.
         mistake = min(error.errors(), key=lambda found: found["type"] == "missing")
@@ -219,7 +160,3 @@ def _position(file: Path, node: Any, field: str | None = None) -> str:
     """Return "FILE:LINE" for a field, or for its entry if the entry lacks that field."""
     line, *_ = (node.lc.data or {}).get(field, [node.lc.line])
     return f"{file}:{line + 1}"
-
-
-def _as_texts(values: Mapping[str, str | None] | None) -> dict[str, str]:
-    return {name: value or "" for name, value in (values or {}).items()}

@@ -2,13 +2,12 @@
 
 from collections import Counter
 
-from lab.alerts.result import STATUSES, AlertReport, AlertResult, RunAlerts
+from lab.alerts.result import STATUSES, AlertReport, RunAlerts
 from lab.core import screen
 
 _ALERT_LINES_MIN = 3
 """With many runs, each keeps this many lines for its alerts, even if the screen overflows."""
 _NAME_COLUMNS_MAX = 36
-_MISSING_METRICS_SHOWN = 3
 
 
 def describe_report(report: AlertReport, columns: int, *, verbose: bool) -> list[str]:
@@ -20,13 +19,11 @@ def describe_report(report: AlertReport, columns: int, *, verbose: bool) -> list
 
     lines = []
     for run in report.runs:
-        heading = [
-            line
-            for text in (f"{run.run}: {run.conclusion()}", describe_counts(run))
-            for line in screen.wrap(text, columns=columns)
-        ]
+        text = f"{run.run}: {run.conclusion()}\n{describe_counts(run)}"
+        heading = screen.wrap(text, columns=columns)
         if verbose:
-            alert_lines = screen.table([_row(alert) for alert in run.alerts], "  ", columns)
+            rows = [(alert.status, alert.name, alert.describe()) for alert in run.alerts]
+            alert_lines = screen.table(rows, "  ", columns)
         else:
             alert_lines = _brief_lines(run, max(room - len(heading), _ALERT_LINES_MIN), columns)
         lines += [*heading, *alert_lines, ""]
@@ -41,23 +38,11 @@ def describe_counts(run: RunAlerts) -> str:
 
 
 def _brief_lines(run: RunAlerts, room: int, columns: int) -> list[str]:
-    """Return one line for each alert that fits. If not all do, name the most missed metrics."""
+    """Return one line for each alert that fits."""
     names = [screen.shorten(alert.name, _NAME_COLUMNS_MAX) for alert in run.alerts]
     width = max(map(len, names))
     lines = [
-        screen.shorten(
-            f"  {alert.status:<7}  {name:<{width}}  {alert.describe()}".rstrip(), columns
-        )
+        f"  {alert.status:<7}  {name:<{width}}  {alert.describe()}".rstrip()
         for alert, name in zip(run.alerts, names, strict=True)
     ]
-
-    missing = Counter(metric for alert in run.with_status("no data") for metric in alert.missing)
-    if len(lines) <= room or not missing:
-        return screen.first_lines(lines, room)
-    most_missed = ", ".join(metric for metric, _ in missing.most_common(_MISSING_METRICS_SHOWN))
-    last_line = screen.shorten(f"  Most often missing: {most_missed}", columns)
-    return [*screen.first_lines(lines, room - 1), last_line]
-
-
-def _row(alert: AlertResult) -> tuple[str, str, str]:
-    return alert.status, alert.name, alert.describe()
+    return screen.first_lines([screen.shorten(line, columns) for line in lines], room)

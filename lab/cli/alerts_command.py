@@ -9,7 +9,6 @@ from lab.alerts.check import OWN_RULES, check_runs
 from lab.alerts.junit import junit_xml
 from lab.alerts.page import PAGE_FILE, render_alerts_page
 from lab.alerts.result import AlertReport
-from lab.alerts.rules import DEFAULT_INTERVAL_S, RULE_SUFFIXES
 from lab.alerts.terminal import describe_report
 from lab.backends.judging import JudgedRun
 from lab.cli import completion
@@ -17,7 +16,6 @@ from lab.cli.help import register_command, repeatable
 from lab.cli.last_run import last_run_folder
 from lab.cli.output import JsonOption, OpenBrowserOption, open_in_browser, path_option, write_output
 from lab.core.errors import Refused
-from lab.core.paths import resolve_in_project
 from lab.live.console import terminal
 
 RunsArgument = Annotated[
@@ -29,22 +27,8 @@ RunsArgument = Annotated[
         autocompletion=completion.complete_run_folder,
     ),
 ]
-RulesOption = Annotated[
-    list[str] | None,
-    repeatable(
-        "--rules", "PATH", f"a rule file, a PrometheusRule or a folder; default: {OWN_RULES}"
-    ),
-]
-IntervalOption = Annotated[
-    float,
-    typer.Option(
-        "--interval",
-        metavar="SECONDS",
-        min=1,
-        max=3600,
-        help="your evaluation_interval, for groups without an interval",
-    ),
-]
+_RULES_HELP = f"a rule file, a PrometheusRule or a folder; default: {OWN_RULES}"
+RulesOption = Annotated[list[str] | None, repeatable("--rules", "PATH", _RULES_HELP)]
 JunitOption = Annotated[Path | None, path_option("also write the result to this JUnit file")]
 
 
@@ -61,7 +45,6 @@ def alerts(
     runs: RunsArgument = None,
     *,
     rules: RulesOption = None,
-    interval_s: IntervalOption = DEFAULT_INTERVAL_S,
     junit: JunitOption = None,
     as_json: JsonOption = False,
     open_page: OpenBrowserOption = False,
@@ -73,12 +56,12 @@ def alerts(
     it fires before the first eviction. Writes alerts.html into each run's folder. Needs no
     cluster, and downloads Prometheus once unless it is on PATH.
     """
-    folders, rule_paths = _split_paths(runs or [], rules or [])
+    folders = runs or [last_run_folder([JudgedRun])]
     errors = terminal(on_stderr=True)
 
     report = AlertReport(runs=[])
     pages = []
-    for run, result in check_runs(folders, rule_paths, interval_s, errors):
+    for run, result in check_runs(folders, rules or [], errors):
         report.runs.append(result)
         try:
             write_output(run.folder / PAGE_FILE, render_alerts_page(run, result))
@@ -99,15 +82,3 @@ def alerts(
         for page in pages:
             open_in_browser(page)
     raise typer.Exit(report.exit_code)
-
-
-def _split_paths(arguments: list[Path], rules: list[str]) -> tuple[list[Path], list[Path]]:
-    """Return the runs and the rules. After `--rules *.yaml`, all but one file are arguments."""
-    rule_paths = [resolve_in_project(path) for path in rules]
-    folders = []
-    for path in arguments:
-        if rules and path.is_file() and path.suffix.lower() in RULE_SUFFIXES:
-            rule_paths.append(path)
-        else:
-            folders.append(path)
-    return folders or [last_run_folder([JudgedRun])], rule_paths

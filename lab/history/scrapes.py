@@ -35,6 +35,7 @@ Values = dict[Series, float]
 class Scrape(NamedTuple):
     """Holds all values of one scrape, and the series that the previous one had and this lacks."""
 
+    target: LabelPairs
     at_s: float
     interval_s: float
     values: Values
@@ -71,7 +72,7 @@ class LatestScrapes:
         for name, labels, value in event["changed"]:
             values[Series.of(name, target | labels)] = value
 
-        self._by_target[key] = Scrape(event.at_s, event["interval_s"], values, gone)
+        self._by_target[key] = Scrape(key, event.at_s, event["interval_s"], values, gone)
         return self._by_target[key]
 
 

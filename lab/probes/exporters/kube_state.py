@@ -26,11 +26,7 @@ _DEPLOYMENT_STATUS_FIELDS = {
 
 
 class KubeState:
-    """Reads the nodes, their leases, the pods at `pods_path` and the lab's Deployments.
-
-    Attributes:
-        pods: the pods of the latest scrape. The list is replaced and never mutated.
-    """
+    """Reads nodes, leases, Deployments, and the pods at `pods_path`, which it keeps in `pods`."""
 
     def __init__(self, kube: Kube, pods_path: str, lease_watches: Sequence[LeaseWatch]) -> None:
         self._kube = kube

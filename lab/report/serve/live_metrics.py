@@ -11,7 +11,7 @@ from datetime import datetime
 from prometheus_client.core import CounterMetricFamily, Metric
 
 from lab.history.history import Event
-from lab.history.scrapes import LatestScrapes, Scrape
+from lab.history.scrapes import LabelPairs, LatestScrapes, Scrape
 from lab.report.exports.metrics import build_gauge, metric_for_series
 from lab.report.exports.standard_metrics import latest_standard_metrics, postponed
 from lab.report.exports.state_metrics import StateMetrics
@@ -26,7 +26,7 @@ class LiveMetrics:
         self._missing_by_series: Counter[str] = Counter()
         self._state = StateMetrics()
         self._scrapes = LatestScrapes()
-        self._served_scrapes: dict[str, Scrape] = {}
+        self._served_scrapes: dict[LabelPairs, Scrape] = {}
         self._started_s = 0.0
 
     @property
@@ -35,7 +35,7 @@ class LiveMetrics:
 
     def observe(self, events: Iterable[Event], replayed_at_s: float | None = None) -> None:
         """Update the metrics with new events, in order. A replay passes the present Unix time."""
-        new_scrapes = {}
+        new_scrapes = []
         for event in events:
             self._state.observe(event)
             if event.kind == "run":
@@ -44,14 +44,13 @@ class LiveMetrics:
                 if started := event.get("started_utc"):
                     self._started_s = datetime.fromisoformat(started).timestamp()
             elif event.kind == "target_scrape":
-                new_scrapes[str(event["target"])] = self._scrapes.observe(event)
+                new_scrapes.append(self._scrapes.observe(event))
             elif event.kind == "sample":
                 self._observe_sample(event["series"], event["target"], event["value"])
 
         recorded_at_s = self._started_s + self._state.at_s
         delay_s = 0.0 if replayed_at_s is None else replayed_at_s - recorded_at_s
-        for target, scrape in new_scrapes.items():
-            self._served_scrapes[target] = postponed(scrape, delay_s)
+        self._served_scrapes |= {new.target: postponed(new, delay_s) for new in new_scrapes}
 
     def metric_families(self) -> Iterator[Metric]:
         """Yield all metrics. A finished run only reports that it is not active."""

@@ -21,9 +21,12 @@ def test_random_series_are_pending_and_fire_as_in_prometheus(tmp_path, for_s, ke
     expected = {at_s: [] for at_s in times_s}
     for name, flags in values.items():
         true_at_s = {at_s for at_s, flag in zip(times_s, flags, strict=True) if flag}
-        for activation in find_activations(times_s, true_at_s, for_s, keep_s):
-            for at_s in filter(activation.state_at, times_s):
-                labels = f'alertname="A",alertstate="{activation.state_at(at_s)}",name="{name}"'
+        # One more evaluation ends the activations that last until the end.
+        for activation in find_activations([*times_s, 60 * MINUTES], true_at_s, for_s, keep_s):
+            for at_s in range(activation.begin_s, activation.end_s, 60):
+                is_firing = activation.fired_s is not None and at_s >= activation.fired_s
+                state = "firing" if is_firing else "pending"
+                labels = f'alertname="A",alertstate="{state}",name="{name}"'
                 expected[at_s].append({"labels": f"ALERTS{{{labels}}}", "value": 1})
 
     rule = {"alert": "A", "expr": "x == 1", "for": f"{for_s}s", "keep_firing_for": f"{keep_s}s"}

@@ -29,10 +29,10 @@ def test_a_rule_has_its_line_and_the_settings_of_its_group(tmp_path, encoding):
     file = tmp_path / "rules.yaml"
     file.write_text(RULES, encoding=encoding, newline="\r\n")
 
-    (rule,) = load_rules([file], interval_s=15)
+    (rule,) = load_rules([file])
 
-    assert (rule.source, rule.for_s, rule.interval_s) == (f"{file}:5", 90, 15)
-    assert rule.labels == {"team": "platform", "page": "true"}
+    assert (rule.source, rule.for_s, rule.group.labels) == (f"{file}:5", 90, {"team": "platform"})
+    assert rule.labels == {"page": "true"}
 
 
 def test_a_folder_gives_the_rules_of_files_objects_and_lists_once_each(tmp_path):
@@ -49,8 +49,8 @@ def test_a_folder_gives_the_rules_of_files_objects_and_lists_once_each(tmp_path)
 
     rules = load_rules([tmp_path, tmp_path / "a.YML"])
 
-    assert [(rule.name, rule.interval_s) for rule in rules] == [
-        ("Down", 30),
+    assert [(rule.alert, rule.group.interval) for rule in rules] == [
+        ("Down", 0),
         ("Always", 5),
         ("Always", 5),
     ]
@@ -66,6 +66,7 @@ def test_a_folder_gives_the_rules_of_files_objects_and_lists_once_each(tmp_path)
         ("        for", "       for", "rules.yaml:7: "),
         ("      - alert", "        alert", "rules.yaml:4: rules"),
         ("alert: Down", "record: down", "all are recording rules"),
+        ("    rules:", "    rule:", "rules.yaml:4: rule: Prometheus has no"),
         ("groups:", "group:", "it has neither `groups`"),
     ],
 )
@@ -91,9 +92,7 @@ def test_a_damaged_file_is_read_or_refused(tmp_path_factory, start, length, text
 
     with suppress(Refused):
         for rule in load_rules([file]):
-            assert all(
-                selector.name or selector.matchers for selector in find_selectors(rule.expression)
-            )
+            assert all(selector.name or selector.matchers for selector in find_selectors(rule.expr))
 
 
 @pytest.mark.parametrize(
