@@ -13,7 +13,7 @@ from collections.abc import Sequence
 
 from lab.deployments.deployment import OutputKind
 from lab.deployments.formats import fluent_bit_syntax, http, kafka
-from lab.deployments.formats.fluent_bit_indentation import check_indentation
+from lab.deployments.formats.fluent_bit_classic import PIPELINE_KINDS, check_indentation
 from lab.deployments.formats.fluent_bit_syntax import ParsedSection
 from lab.deployments.formats.format import Format
 from lab.deployments.formats.pod_rules import (
@@ -86,7 +86,7 @@ def _read_inputs_and_outputs(
 ) -> None:
     for kind, options in all_sections:
         name = reader.value(options.get("name"))
-        if kind in fluent_bit_syntax.PLUGIN_KINDS and not name:
+        if kind in PIPELINE_KINDS and not name:
             advice = "add the plugin's name, such as `name tail`"
             raise mistake(options, f"this {kind} has no name", advice)
         if kind == "input":
@@ -123,7 +123,7 @@ def _plain_sections(parsed: Sequence[ParsedSection]) -> _PlainSections:
 def _editable_tree(root: Setting, parsed: Sequence[ParsedSection]) -> Setting:
     """Merge all service sections into root["service"], and list plugins as in root["inputs"][0]."""
     for kind, setting in parsed:
-        if kind in fluent_bit_syntax.PLUGIN_KINDS:
+        if kind in PIPELINE_KINDS:
             root.ensure_child(f"{kind}s").append(setting)
         elif kind == "service" and "service" in root.children:
             root["service"].children.update(setting.children)

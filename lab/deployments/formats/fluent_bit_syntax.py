@@ -11,16 +11,14 @@ with `env` or `@SET` are stored in the reader, which expands them later.
 """
 
 import posixpath
-import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from lab.deployments.formats.fluent_bit_indentation import check_indentation
-from lab.deployments.formats.text import Text, TextFile, listed, mistake, section, split_first_word
+from lab.deployments.formats.fluent_bit_classic import PIPELINE_KINDS, check_indentation, parse_line
+from lab.deployments.formats.text import Text, TextFile, listed, mistake, section
 from lab.deployments.formats.tree import KeyPath, Setting, Syntax
 from lab.deployments.formats.yaml_files import yaml_config
 
-PLUGIN_KINDS = ("input", "filter", "output")
 YAML_SUFFIXES = (".yaml", ".yml")
 FILE_KEYS = ("parsers_file", "plugins_file", "streams_file", "upstream")
 """The values of these keys are the names of further files."""
@@ -50,7 +48,7 @@ def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[ParsedSection]:
         yield from load_sections(syntax, include.value, posixpath.dirname(file.path))
 
     yield ParsedSection("service", tree["service"])
-    for kind in PLUGIN_KINDS:
+    for kind in PIPELINE_KINDS:
         for plugin in tree["pipeline"][f"{kind}s"]:
             if isinstance(plugin.value, dict):
                 yield ParsedSection(kind, plugin)
@@ -59,23 +57,27 @@ def _parse_yaml(syntax: Syntax, file: TextFile) -> Iterator[ParsedSection]:
 def _parse_classic(syntax: Syntax, file: TextFile, folder: str) -> list[ParsedSection]:
     """Parse a file line by line. A header starts a section, and indented lines belong to it."""
     parsed: list[ParsedSection] = []
-    for line in file.lines():
-        key, value = split_first_word(line)
-        if key.upper() == "@INCLUDE":
-            parsed += load_sections(syntax, Text(value, line.where), folder)
-        elif key.upper() == "@SET":
-            name, _, content = value.partition("=")
-            syntax.reader.own_variables[name.strip()] = Text(content.strip(), line.where)
-        elif header := re.fullmatch(r"\s*\[(?P<kind>\w+)\](\s*#.*)?", line):
-            parsed.append(_new_section(syntax, header["kind"].lower(), file, parsed))
-        elif not parsed or not line[0].isspace():
+    for index, text in enumerate(file.text.split("\n")):
+        line = parse_line(index, text)
+        if line is None:
+            continue
+
+        place = file.at(index + 1)
+        if line.included is not None:
+            parsed += load_sections(syntax, Text(line.included, place), folder)
+        elif line.variable:
+            name, content = line.variable
+            syntax.reader.own_variables[name] = Text(content, place)
+        elif line.kind:
+            parsed.append(_new_section(syntax, line.kind, file, parsed))
+        elif not parsed or not line.indent:
             cause = "this line is neither a [SECTION] nor a setting that is indented below one"
-            raise mistake(line, cause, "indent it, or correct it")
-        elif not value:
+            raise mistake(place, cause, "indent it, or correct it")
+        elif not line.value:
             advice = "write the key and the value on one line, with a space between them"
-            raise mistake(line, "this setting has no value", advice)
+            raise mistake(place, "this setting has no value", advice)
         else:
-            _add_setting(parsed[-1].setting, key, Text(value, line.where))
+            _add_setting(parsed[-1].setting, line.key, Text(line.value, place))
 
     check_indentation(file)
     return parsed
@@ -86,7 +88,7 @@ def _new_section(
 ) -> ParsedSection:
     """Return an empty section. Edits address it by the path that it would have in a YAML file."""
     path: KeyPath = (kind,)
-    if kind in PLUGIN_KINDS:
+    if kind in PIPELINE_KINDS:
         kinds_in_file = [other.kind for other in earlier if other.setting.file == file.path]
         path = ("pipeline", f"{kind}s", kinds_in_file.count(kind))
     return ParsedSection(kind, Setting(syntax, file.path).merge({}, file.path, path))

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from typing import Any
 
 from lab.core.errors import Refused
+from lab.deployments.formats.fluent_bit_classic import ClassicLine
 from lab.deployments.formats.tree import KeyPath
 from lab.shippers.fixes.text.classic_sections import (
     Section,
-    SettingLine,
     read_sections,
     reads_as,
     scalar_text,
@@ -56,7 +56,7 @@ def edit_key(
     `key_path` is `("Add",)` for all lines of that key, or `("Add", 1)` for its second line.
     """
     key = str(key_path[0])
-    settings: list[SettingLine] = []
+    settings: list[ClassicLine] = []
     for section in sections:
         settings += [setting for setting in section.settings if setting.key.lower() == key.lower()]
     old_texts = [setting.value for setting in settings]
@@ -68,7 +68,8 @@ def edit_key(
 
     # In a Helm template, `{{ if }} Flush 1 {{ else }} Flush 5 {{ end }}` has one key on two lines.
     # Either may be rendered, so the new value goes into every branch.
-    has_branches = any(setting.is_conditional for setting in settings)
+    conditional = {index for section in sections for index in section.conditional}
+    has_branches = any(setting.line_index in conditional for setting in settings)
     if has_branches and edit.action == "set" and len(values) == 1:
         values = [values[0] for _ in settings]
 
@@ -121,7 +122,7 @@ def _text_for(value: Any, old_texts: list[str], path: KeyPath) -> str:
     return text
 
 
-def _rewrite_key(lines: list[str], settings: list[SettingLine], new_texts: list[str]) -> list[str]:
+def _rewrite_key(lines: list[str], settings: list[ClassicLine], new_texts: list[str]) -> list[str]:
     """Change, add and delete the lines of an existing key until they have the new texts.
 
     From `a b c` to `a x`, the line of `a` stays, that of `b` gets `x`, and that of `c` is deleted.
@@ -140,7 +141,7 @@ def _rewrite_key(lines: list[str], settings: list[SettingLine], new_texts: list[
 
 
 def _insert_lines(
-    lines: list[str], settings: list[SettingLine], settings_above: int, texts: list[str]
+    lines: list[str], settings: list[ClassicLine], settings_above: int, texts: list[str]
 ) -> None:
     """Insert a line for each text, below the given number of a key's settings."""
     if settings_above:
@@ -154,7 +155,7 @@ def _insert_lines(
 
 def _add_key(lines: list[str], section: Section, key: str, texts: list[str]) -> list[str]:
     """Add a line for each text, after the last setting that no template can leave out."""
-    fixed_lines = [line.line_index for line in section.settings if not line.is_conditional]
+    fixed_lines = {line.line_index for line in section.settings} - section.conditional
     index = max(fixed_lines, default=section.line_index) + 1
 
     prefix = _aligned_prefix(lines, section, key)
@@ -177,7 +178,7 @@ def _aligned_prefix(lines: list[str], section: Section, key: str) -> str:
     return indent + f"{key} ".ljust(_usual_key_width(neighbours))
 
 
-def _usual_key_width(settings: list[SettingLine]) -> int:
+def _usual_key_width(settings: list[ClassicLine]) -> int:
     """Return the most common width of a padded key. A single space after a key is no padding."""
     widths = [len(setting.key + setting.gap) for setting in settings if len(setting.gap) > 1]
     return statistics.mode(widths) if widths else 0

@@ -1,4 +1,4 @@
-"""Parses Fluent Bit's classic syntax, and remembers the line and the spacing of each setting.
+"""Groups the lines of Fluent Bit's classic syntax into the sections that edits address.
 
 The text may be only a part of a config, and may contain the Go templates of a Helm chart. It
 parses to the same tree as the config's YAML form, so that one edit fits both:
@@ -12,74 +12,34 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
+from lab.deployments.formats.fluent_bit_classic import PIPELINE_KINDS, ClassicLine, parse_line
 from lab.shippers.fixes.text.line_ends import to_unix
 
-PIPELINE_KINDS = ("input", "filter", "output")
-"""In the YAML form, the sections of these kinds are below the key `pipeline`."""
-
-_HEADER = re.compile(r"(?P<indent>\s*)\[(?P<kind>\w+)\]\s*(?:#.*)?")
-_SETTING = re.compile(
-    r"""
-    (?P<indent>\s*)
-    (?P<key>(?:\{\{.*?\}\}|\S)+)  # It ends at the first space outside a template's {{ ... }}.
-    (?P<gap>\s*)
-    (?P<value>.*?)
-    (?P<trailing>\s*)
-    """,
-    re.VERBOSE,
-)
-"""The groups are named like the fields of `SettingLine`, which they fill."""
 BLOCK_KEYWORD = re.compile(r"\{\{-?\s*(if|range|with|define|block|end)\b")
 _BOOLEAN_WORDS = {True: ("on", "true", "yes"), False: ("off", "false", "no")}
 """Fluent Bit accepts all these words. The lab writes the first of each group."""
 
 
 @dataclass(frozen=True, slots=True, repr=False)
-class SettingLine:
-    """Holds the line of one setting, which reads `indent + key + gap + value + trailing`.
-
-    `is_conditional` says that the line is inside a template block, such as `{{ if }}`, that starts
-    below the section's header. The rendered section may therefore lack it.
-    """
-
-    line_index: int
-    is_conditional: bool
-    indent: str
-    key: str
-    gap: str
-    value: str
-    trailing: str
-
-    @property
-    def prefix(self) -> str:
-        """Return the text to write before a value of this key."""
-        return self.indent + self.key + (self.gap or " ")
-
-
-@dataclass(frozen=True, slots=True, repr=False)
 class Section:
-    """Holds a header such as `[INPUT]`, whose `kind` is "input", and the settings below it."""
+    """Holds a header such as `[INPUT]`, whose `kind` is "input", and the settings below it.
+
+    `conditional` has the indexes of the lines inside a template block, such as `{{ if }}`, that
+    starts below the header. The rendered section may therefore lack them.
+    """
 
     line_index: int
     template_depth: int
     indent: str
     kind: str
-    settings: list[SettingLine] = field(default_factory=list)
-
-
-@dataclass(frozen=True, slots=True, repr=False)
-class _ConfigLine:
-    """Holds a line that Fluent Bit will read, and the number of template blocks around it."""
-
-    line_index: int
-    template_depth: int
-    text: str
+    settings: list[ClassicLine] = field(default_factory=list)
+    conditional: set[int] = field(default_factory=set)
 
 
 def is_classic(text: str) -> bool:
     """Return whether a config of Fluent Bit is not YAML. An empty config counts as classic."""
-    first = next(_statements(to_unix(text).split("\n")), None)
-    return first is None or first.text.lstrip().startswith(("[", "@"))
+    first, _ = next(_statements(to_unix(text).split("\n")), (None, 0))
+    return first is None or first.key.startswith(("[", "@"))
 
 
 def parse_classic(text: str) -> dict[str, Any]:
@@ -103,33 +63,24 @@ def parse_classic(text: str) -> dict[str, Any]:
 def _parse_commands(lines: list[str]) -> dict[str, Any]:
     """Return the `@INCLUDE` and `@SET` lines, under the keys that they have in YAML."""
     tree: dict[str, Any] = {}
-    for statement in _statements(lines):
-        command, *rest = statement.text.strip().split(maxsplit=1)
-        argument = rest[0] if rest else ""
-        if command.upper() == "@INCLUDE":
-            tree.setdefault("includes", []).append(argument)
-        elif command.upper() == "@SET":
-            name, _, value = argument.partition("=")
-            tree.setdefault("env", {})[name.strip()] = value.strip()
+    for line, _ in _statements(lines):
+        if line.included is not None:
+            tree.setdefault("includes", []).append(line.included)
+        elif line.variable:
+            tree.setdefault("env", {}).update([line.variable])
     return tree
 
 
 def read_sections(lines: list[str]) -> list[Section]:
     """Return the sections in the order of the text."""
     sections: list[Section] = []
-    for statement in _statements(lines):
-        depth = statement.template_depth
-        if header := _HEADER.fullmatch(statement.text):
-            kind = header["kind"].lower()
-            sections.append(Section(statement.line_index, depth, header["indent"], kind))
-            continue
-        if not sections or statement.text.lstrip().startswith("@"):
-            continue
-
-        if parts := _SETTING.fullmatch(statement.text):
-            is_conditional = depth > sections[-1].template_depth
-            setting = SettingLine(statement.line_index, is_conditional, **parts.groupdict())
-            sections[-1].settings.append(setting)
+    for line, depth in _statements(lines):
+        if line.kind:
+            sections.append(Section(line.line_index, depth, line.indent, line.kind))
+        elif sections and not line.key.startswith("@"):
+            sections[-1].settings.append(line)
+            if depth > sections[-1].template_depth:
+                sections[-1].conditional.add(line.line_index)
     return sections
 
 
@@ -138,7 +89,7 @@ def merged_settings(sections: list[Section]) -> dict[str, Any]:
 
     The lines `Name modify`, `Add a` and `add b` give `{"Name": "modify", "Add": ["a", "b"]}`.
     """
-    settings_by_key: dict[str, list[SettingLine]] = {}
+    settings_by_key: dict[str, list[ClassicLine]] = {}
     for section in sections:
         for setting in section.settings:
             settings_by_key.setdefault(setting.key.lower(), []).append(setting)
@@ -150,20 +101,19 @@ def merged_settings(sections: list[Section]) -> dict[str, Any]:
     return merged
 
 
-def _statements(lines: list[str]) -> Iterator[_ConfigLine]:
-    """Yield each line that is not empty, not a comment, and not a template's *action*.
+def _statements(lines: list[str]) -> Iterator[tuple[ClassicLine, int]]:
+    """Yield each line that Fluent Bit will read, and the number of template blocks around it.
 
-    An action is a `{{ ... }}`, which may span lines. A line that starts with one is skipped as a
-    whole, even if a setting follows.
+    A template's *action* is a `{{ ... }}`, which may span lines. A line that starts with one is
+    skipped as a whole, even if a setting follows.
     """
     depth = 0
     is_inside_action = False
     for index, line in enumerate(lines):
-        content = line.lstrip()
-        if is_inside_action or content.startswith("{{"):
+        if is_inside_action or line.lstrip().startswith("{{"):
             is_inside_action = _leaves_action_open(line)
-        elif content and not content.startswith("#"):
-            yield _ConfigLine(index, depth, line)
+        elif parsed := parse_line(index, line):
+            yield parsed, depth
 
         depth += block_depth_change(line)
 

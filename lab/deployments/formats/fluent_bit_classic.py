@@ -1,11 +1,67 @@
-"""Checks the indentation of Fluent Bit's classic format, as its own parser does.
+"""Parses the lines of Fluent Bit's classic format, for reading a config and for editing it.
 
-The first indented line of a file sets the indentation, which all later lines must repeat or
-double. The rules are those of src/config_format/flb_cf_fluentbit.c in Fluent Bit's source.
+A line is a header such as `[INPUT]`, a command such as `@SET`, or a setting. The first indented
+line of a file sets the indentation, which all later lines must repeat or double. The rules are
+those of src/config_format/flb_cf_fluentbit.c in Fluent Bit's source.
 """
+
+import re
+from dataclasses import dataclass
 
 from lab.core.formatting import pluralize
 from lab.deployments.formats.text import TextFile, mistake
+
+PIPELINE_KINDS = ("input", "filter", "output")
+"""In the YAML form, the sections of these kinds are below the key `pipeline`."""
+
+_HEADER = re.compile(r"\s*\[(?P<kind>\w+)\]\s*(?:#.*)?")
+_PARTS = re.compile(r"(\s*)((?:\{\{[^{}]*\}\}|\S)+)(\s*)(.*)", re.DOTALL)
+"""The key ends at the first space outside a template's `{{ ... }}`."""
+
+
+@dataclass(frozen=True, slots=True, repr=False)
+class ClassicLine:
+    """Holds a line that reads `indent + key + gap + value + trailing`.
+
+    `kind` is "input" for the header `[INPUT]`, and None for a line that is no header.
+    """
+
+    line_index: int
+    kind: str | None
+    indent: str
+    key: str
+    gap: str
+    value: str
+    trailing: str
+
+    @property
+    def prefix(self) -> str:
+        """Return the text to write before a value of this key."""
+        return self.indent + self.key + (self.gap or " ")
+
+    @property
+    def included(self) -> str | None:
+        """Return the path of an `@INCLUDE`."""
+        return self.value if self.key.upper() == "@INCLUDE" else None
+
+    @property
+    def variable(self) -> tuple[str, str] | None:
+        """Return the name and the value of a `@SET`."""
+        name, _, value = self.value.partition("=")
+        return (name.strip(), value.strip()) if self.key.upper() == "@SET" else None
+
+
+def parse_line(line_index: int, text: str) -> ClassicLine | None:
+    """Return the parts of a line, or None if it is empty or a comment."""
+    parts = _PARTS.match(text)
+    if not parts or parts[2].startswith("#"):
+        return None
+
+    indent, key, gap, rest = parts.groups()
+    value = rest.rstrip()
+    header = _HEADER.fullmatch(text)
+    kind = header["kind"].lower() if header else None
+    return ClassicLine(line_index, kind, indent, key, gap, value, rest.removeprefix(value))
 
 
 def check_indentation(file: TextFile) -> None:
