@@ -12,6 +12,7 @@ from lab.checkers.run_times import RunTimes
 from lab.checkers.series import Series, percentile, present_values, samples_between
 from lab.core.formatting import number, offset
 from lab.history.history import History
+from lab.report.diff.rows import DiffRow, pair_cells
 
 TOLERANCE_S = 5.0
 """Moments this close count as the same. The backlog is sampled several times in this period."""
@@ -27,11 +28,17 @@ class CostsSoFar(VerdictPart):
     deploys: int = 0
     deploys_failed: int = 0
 
-    def format_failed_deploys(self) -> str:
-        """Return words such as "16 of 69", or a dash if no deploy was recorded."""
-        if not self.deploys:
-            return number(None)
-        return f"{self.deploys_failed:,} of {self.deploys:,}"
+    def cells(self, common_s: float) -> dict[str, str]:
+        """Return the first cells of the table of costs. The last one introduces the other rows."""
+        until = offset(common_s)
+        deploys = f"{self.deploys_failed:,} of {self.deploys:,}" if self.deploys else number(None)
+        return {
+            f"users' requests until {until}: failed": number(self.requests_failed_share, "share"),
+            f"users' requests until {until}: p99": number(self.requests_ms_p99, "answer ms"),
+            f"deploys until {until}: failed": deploys,
+            f"backlog of logs at {until}": number(self.backlog_bytes, "B"),
+            "the rows below cover each whole run, until": offset(self.end_s),
+        }
 
 
 class CommonTime(VerdictPart):
@@ -64,23 +71,9 @@ class CommonTime(VerdictPart):
             unfixed=_measure_costs(unfixed, unfixed_times, unfixed_zero_s, common_s),
         )
 
-    def rows(self) -> list[list[str]]:
-        """Return the first rows of the table of costs. The last one introduces the other rows."""
-        runs = (self.fixed, self.unfixed)
-        until = offset(min(run.end_s for run in runs))
-
-        failed_shares = [number(run.requests_failed_share, "share") for run in runs]
-        latencies = [number(run.requests_ms_p99, "answer ms") for run in runs]
-        failed_deploys = [run.format_failed_deploys() for run in runs]
-        backlogs = [number(run.backlog_bytes, "B") for run in runs]
-        ends = [offset(run.end_s) for run in runs]
-        return [
-            [f"users' requests until {until}: failed", *failed_shares],
-            [f"users' requests until {until}: p99", *latencies],
-            [f"deploys until {until}: failed", *failed_deploys],
-            [f"backlog of logs at {until}", *backlogs],
-            ["the rows below cover each whole run, until", *ends],
-        ]
+    def rows(self) -> list[DiffRow]:
+        common_s = min(self.fixed.end_s, self.unfixed.end_s)
+        return pair_cells(self.fixed.cells(common_s), self.unfixed.cells(common_s))
 
 
 def _measure_costs(history: History, times: RunTimes, zero_s: float, common_s: float) -> CostsSoFar:

@@ -18,8 +18,14 @@ from lab.checkers.verdict import Verdict
 from lab.core.formatting import format_links, join_with_and, long_duration, number
 from lab.experiments.fixes import BEST_FIXES, BEST_SIMULATED_FIXES, FIXES
 from lab.history.sizing import CpuCaps, format_caps
-from lab.report.chain_figures import BACKLOG_GROWTH_FIGURE, COST_FIGURES, has_growing_backlog
+from lab.report.chain_figures import (
+    BACKLOG_GROWTH_FIGURE,
+    COST_FIGURES,
+    Figure,
+    has_growing_backlog,
+)
 from lab.report.common_time import CommonTime
+from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.key_figures import KeyFigures
 from lab.report.lost_lines import describe_extra_loss, with_lost_lines, worst_lost_share
 from lab.report.recovery_count import has_collapsed
@@ -68,6 +74,11 @@ class FixEffect(VerdictPart):
     setting: str = ""
     caps: tuple[CpuCaps | None, ...] = ()
     unfixed_folder: str | None = None
+
+    @property
+    def labels(self) -> tuple[str, ...]:
+        """Return the heads of the runs' columns in a table."""
+        return ("with the fix", "without") if self.unfixed else ("with the fix",)
 
     def diff_command(self, folder: Path) -> str | None:
         """Return the command that compares both runs, if the one without the fixes still exists."""
@@ -267,19 +278,20 @@ def _describe_failures(figures: KeyFigures) -> str:
     return f"{requests} and {figures.deploys_failed:,} of {figures.deploys:,} deploys failed"
 
 
-def cost_rows(
-    effect: FixEffect, fixed: Sequence[Verdict], *, verbose: bool = True
-) -> list[list[str]]:
-    """Return the table of costs with its head, or nothing if the runs have no such figures.
+def link_table(effect: FixEffect, fixed: Verdict) -> DiffTable:
+    """Return the status of each of the `link_effects` with the fix and without it."""
+    rows = []
+    for link, outcome in link_effects(fixed, effect.unfixed):
+        without = effect.unfixed[0].link(link.link).status
+        rows.append(DiffRow(f"{link.link} {link.title}", link.status, without, outcome))
+    return DiffTable("What the fix stopped", rows, "effect")
 
-    The users come first, then the logs, and last the size of the nodes. Without `verbose`, the
-    table has only what the sentences have not said, and nothing on the size.
+
+def cost_table(effect: FixEffect, fixed: Sequence[Verdict], *, verbose: bool = True) -> DiffTable:
+    """Return the costs for the users, then for the logs, and last the size of the nodes.
+
+    Without `verbose`, the table has only what the sentences have not said, and nothing on the size.
     """
-    runs_by_column = {}
-    for title, runs in (("with the fix", fixed), ("without", effect.unfixed)):
-        if runs:
-            runs_by_column[title] = conclusive_verdicts(runs) or runs
-
     rows = effect.common_time.rows() if effect.common_time and verbose else []
     are_requests_told = bool(rows) or (len(fixed) == 1 and not verbose)
     for figure in COST_FIGURES:
@@ -288,18 +300,20 @@ def cost_rows(
         if figure is BACKLOG_GROWTH_FIGURE and not verbose:
             continue
         if any(figure.of(run) is not None for run in fixed):
-            medians = [format_figure_median(figure, runs) for runs in runs_by_column.values()]
-            cells = [median.replace("not seen", "longer than the run") for median in medians]
-            rows.append([figure.title, *cells])
+            medians = (_format_cost(figure, runs) for runs in (fixed, effect.unfixed))
+            rows.append(DiffRow(figure.title, *medians))
 
     if effect.caps and verbose:
-        backlogs = [_format_backlog(run) for run in (*fixed, *effect.unfixed)]
-        rows.append(["largest backlog of logs", *backlogs])
-        rows.append(["caps in cores: app node, core node, Consul", *map(format_caps, effect.caps)])
+        caps = map(format_caps, effect.caps)
+        backlogs = map(_format_backlog, (*fixed, *effect.unfixed))
+        rows.append(DiffRow("largest backlog of logs", *backlogs))
+        rows.append(DiffRow("caps in cores: app node, core node, Consul", *caps))
+    return DiffTable("cost and sizing" if verbose else "cost", rows)
 
-    if not rows:
-        return []
-    return [["cost and sizing" if verbose else "cost", *runs_by_column], *rows]
+
+def _format_cost(figure: Figure, runs: Sequence[Verdict]) -> str:
+    median = format_figure_median(figure, conclusive_verdicts(runs) or runs)
+    return median.replace("not seen", "longer than the run")
 
 
 def _format_backlog(run: Verdict) -> str:

@@ -11,7 +11,7 @@ from lab.report.fix_effect import (
     FixEffect,
     conclusion_sentences,
     cost_notes,
-    cost_rows,
+    cost_table,
     link_effects,
 )
 from lab.report.run.terminal import short_reason
@@ -44,7 +44,8 @@ def cost_lines(
     effect: FixEffect, fixed: Sequence[Verdict], columns: int, *, simulated: bool, verbose: bool
 ) -> list[str]:
     """Return the table of costs, and its notes."""
-    lines = screen.table(cost_rows(effect, fixed, verbose=verbose), "  ", columns)
+    table = cost_table(effect, fixed, verbose=verbose)
+    lines = screen.table(table.grid(effect.labels), "  ", columns) if table.rows else []
     for note in cost_notes(effect, fixed, simulated=simulated, verbose=verbose):
         lines += screen.wrap(f"  {note}", 2, columns)
     return lines

@@ -1,11 +1,16 @@
-"""Defines the rows and tables of a comparison, which the page and the terminal both show."""
+"""Defines the tables that compare two runs, for `lab diff` and for `--fix`.
 
-from collections.abc import Sequence
+Each run supplies its *cells* by the title of their row, and `pair_cells` puts them side by side.
+"""
+
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from os.path import commonprefix
 from typing import NamedTuple
 
 from lab.core import screen
+
+MISSING = "-"
 
 CONTEXT_CHARACTERS = 4
 """A cell whose start is cut keeps this many characters before the first difference."""
@@ -45,3 +50,21 @@ class DiffTable:
     title: str
     rows: Sequence[DiffRow]
     change: str = ""
+
+    def grid(self, labels: Sequence[str]) -> list[tuple[str, ...]]:
+        """Return the head and the rows, with a column for each of one or two runs' `labels`."""
+        rows = [(self.title, *labels), *(row[: 1 + len(labels)] for row in self.rows)]
+        if not self.change:
+            return rows
+        changes = [self.change, *(row.change for row in self.rows)]
+        return [(*row, change) for row, change in zip(rows, changes, strict=True)]
+
+
+def pair_cells(
+    first: Mapping[str, str], second: Mapping[str, str], missing: str = MISSING
+) -> list[DiffRow]:
+    """Return a row for each title that either run has."""
+    titles = {**first, **second}
+    return [
+        DiffRow(title, first.get(title, missing), second.get(title, missing)) for title in titles
+    ]

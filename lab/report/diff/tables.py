@@ -1,8 +1,4 @@
-"""Builds the tables that compare two runs: their settings, verdicts, links and figures.
-
-For most tables, a function returns one run's cells by row title, and `_pair_cells` puts the cells
-of both runs side by side.
-"""
+"""Builds the tables that compare two runs: their settings, verdicts, links and figures."""
 
 from collections.abc import Callable, Mapping
 from functools import cache
@@ -17,7 +13,7 @@ from lab.history.event_fields import COUNT_FIELDS
 from lab.report.chain_figures import INCIDENT_FIGURES_WITH_LATENCIES
 from lab.report.diff.failovers import compare_failovers
 from lab.report.diff.machines import FACT_TITLES, compare_machines
-from lab.report.diff.rows import DiffRow, DiffTable
+from lab.report.diff.rows import MISSING, DiffRow, DiffTable, pair_cells
 from lab.report.diff.sides import AlignedRun
 from lab.report.key_figures import KeyFigures
 from lab.report.run.tables import flatten_settings, format_peak, settings_by_group
@@ -28,8 +24,6 @@ FIRING_TITLE = "Links: when they fired"
 FIGURES_TITLE = "Figures of the cascade"
 LOG_LINES_TITLE = "Log lines"
 REQUESTS_TITLE = "Users' requests"
-
-_MISSING = "-"
 
 _IGNORED_SETTINGS = ("started_utc", "command", "title", "hypothesis")
 """These settings only describe a run, and change nothing in it. Nested ones with such a name, such
@@ -89,21 +83,16 @@ def _pair_cells(
     cells_of: Callable[[AlignedRun], Mapping[str, str]],
     first: AlignedRun,
     second: AlignedRun,
-    missing: str = _MISSING,
+    missing: str = MISSING,
 ) -> list[DiffRow]:
     """Return a row for each title that either run has."""
-    first_cells = cells_of(first)
-    second_cells = cells_of(second)
-    return [
-        DiffRow(title, first_cells.get(title, missing), second_cells.get(title, missing))
-        for title in {**first_cells, **second_cells}
-    ]
+    return pair_cells(cells_of(first), cells_of(second), missing)
 
 
 def _is_changed(setting: DiffRow) -> bool:
     """Return whether a setting differs. A field that an older run lacks counts as its default."""
     cells = {setting.first, setting.second}
-    return setting.differs and cells != {_MISSING, _default_cells().get(setting.what)}
+    return setting.differs and cells != {MISSING, _default_cells().get(setting.what)}
 
 
 @cache

@@ -152,6 +152,6 @@ def _format_tables(tables: Sequence[DiffTable], columns: int) -> list[str]:
     rows: list[tuple[str, ...]] = []
     for table in tables:
         if table.rows:
-            rows += [(), (table.title, "A", "B", table.change)]
-            rows += [row.shortened(CELL_COLUMNS_MAX) for row in table.rows]
+            short_rows = [row.shortened(CELL_COLUMNS_MAX) for row in table.rows]
+            rows += [(), *replace(table, rows=short_rows).grid(("A", "B"))]
     return screen.table(rows, "  ", columns)

@@ -164,12 +164,11 @@ def _tables_context(history: History, verdict: Verdict, origin_s: float) -> dict
 
 
 def _fix_context(fix: FixEffect, verdict: Verdict, *, simulated: bool) -> dict[str, Any]:
-    effects = fix_effect.link_effects(verdict, fix.unfixed)
     return {
         "name": fix.name,
         "conclusion": " ".join(fix_effect.conclusion_sentences(fix, [verdict])),
-        "links": [(link, fix.unfixed[0].link(link.link), effect) for link, effect in effects],
-        "rows": fix_effect.cost_rows(fix, [verdict]),
+        "labels": fix.labels,
+        "tables": [fix_effect.link_table(fix, verdict), fix_effect.cost_table(fix, [verdict])],
         "notes": list(fix_effect.cost_notes(fix, [verdict], simulated=simulated)),
     }
 

@@ -40,7 +40,7 @@ def run(steady_s, length_s, fails_from_s):
 
 def test_the_longer_run_counts_only_until_the_end_of_the_shorter_one():
     common = CommonTime.of(run(90, 400, fails_from_s=100), run(30, 100, fails_from_s=75))
-    assert ["|".join(row).replace("\u00a0", " ") for row in common.rows()] == [
+    assert ["|".join(row[:3]).replace("\u00a0", " ") for row in common.rows()] == [
         "users' requests until +100 s: failed|0 %|25 %",
         "users' requests until +100 s: p99|5 ms|>10 s",
         "deploys until +100 s: failed|0 of 20|5 of 20",
@@ -68,4 +68,4 @@ def test_a_comparison_that_was_stored_without_deploys_is_still_read():
     stored = CommonTime.of(run(90, 400, 0), run(30, 100, 0)).model_dump()
     for costs in stored.values():
         del costs["deploys"], costs["deploys_failed"]
-    assert CommonTime.model_validate(stored).rows()[2][1:] == ["-", "-"]
+    assert CommonTime.model_validate(stored).rows()[2][1:3] == ("-", "-")
