@@ -13,12 +13,12 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-from pydantic_core import to_jsonable_python
 from ruamel.yaml import YAML
 
 from lab.core.errors import Command, Refused
 from lab.core.paths import expand_user, project
 from lab.experiments.experiment import Experiment
+from lab.experiments.fields import all_fields
 from lab.experiments.load import (
     SCHEMA_PATH,
     STANDARD_INPUT,
@@ -28,7 +28,8 @@ from lab.experiments.load import (
     name_from_path,
 )
 from lab.experiments.model import NAME_PATTERN
-from lab.experiments.traits import iter_settings
+from lab.experiments.overrides import parse_override
+from lab.experiments.yaml_source import scalars_as_text_parser
 
 SCHEMA_COMMENT = "# yaml-language-server: $schema="
 """The start of a first line that tells an editor's YAML language server which schema to use."""
@@ -43,22 +44,38 @@ def extending_file(target: Path, base: ExperimentSource, overrides: Sequence[str
     Raises:
         Refused: the result is not a valid experiment.
     """
-    experiment = load_experiment(base, [f"name={experiment_name_for(target)}", *overrides])
+    overrides = [f"name={experiment_name_for(target)}", *overrides]
+    experiment = load_experiment(base, overrides)
     if base.name == STANDARD_INPUT:  # There is no file to extend.
         return yaml_with_defaults(experiment)
 
+    inherited = base.draft().fields
+    wanted = base.draft(overrides).fields
     # A file that writes the verdict inherits nothing else of `expected`.
     has_own_verdict = experiment.is_set_by_option("expected.verdict")
-    fields: dict[str, Any] = {"extends": _parent_name(base.name, target)}
-    for setting in iter_settings(experiment):
-        group, _, name = setting.path.rpartition(".")
-        must_repeat = has_own_verdict and group == "expected" and not setting.is_default
-        if must_repeat or experiment.is_set_by_option(setting.path):
-            parent = fields.setdefault(group, {}) if group else fields
-            parent[name] = to_jsonable_python(setting.value)
 
+    fields: dict[str, Any] = {"extends": _parent_name(base.name, target)}
+    for field in all_fields():
+        *groups, name = field.path.split(".")
+        if experiment.is_set_by_option(field.path) or (has_own_verdict and groups == ["expected"]):
+            if name in _group(wanted, groups):
+                _group(fields, groups)[name] = _group(wanted, groups)[name]
+            elif name in _group(inherited, groups):  # An override has replaced the whole group.
+                default = parse_override(f"{field.path}={field.default}")
+                _group(fields, groups)[name] = default.value
+
+    text = _to_yaml(fields, scalars_as_text_parser())
     hint = f"# Add what differs. To see all: lab experiments show {shlex.quote(target.name)}"
-    return f"{SCHEMA_COMMENT}{schema_path_for(target)}\n{_to_yaml(fields)}{hint}\n"
+    return f"{SCHEMA_COMMENT}{schema_path_for(target)}\n{text}{hint}\n"
+
+
+def _group(fields: dict[str, Any], names: Sequence[str]) -> dict[str, Any]:
+    """Return the group at this path, and create it if it is missing."""
+    for name in names:
+        if not isinstance(fields.get(name), dict):
+            fields[name] = {}
+        fields = fields[name]
+    return fields
 
 
 def _parent_name(base: str, target: Path) -> str:
@@ -112,7 +129,7 @@ def write_new_file(target: Path, text: str) -> None:
 
 def yaml_with_defaults(experiment: Experiment) -> str:
     """Return YAML with every default filled in, which runs from any folder of this machine."""
-    text = _to_yaml(experiment.model_dump(mode="json"))
+    text = _to_yaml(experiment.model_dump(mode="json"), YAML())
     text = text.replace("\nadaptable:\n", f"\n{_ADAPTABLE_COMMENT}\nadaptable:\n")
     return f"{SCHEMA_COMMENT}{SCHEMA_PATH}\n{text}"
 
@@ -126,8 +143,7 @@ def schema_path_for(target: Path) -> str:
     return str(SCHEMA_PATH)
 
 
-def _to_yaml(tree: object) -> str:
-    yaml = YAML()
+def _to_yaml(tree: object, yaml: YAML) -> str:
     yaml.width = YAML_LINE_WIDTH
     yaml.indent(mapping=2, sequence=4, offset=2)
 

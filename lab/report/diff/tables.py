@@ -25,9 +25,9 @@ FIGURES_TITLE = "Figures of the cascade"
 LOG_LINES_TITLE = "Log lines"
 REQUESTS_TITLE = "Users' requests"
 
-_IGNORED_SETTINGS = ("started_utc", "command", "title", "hypothesis")
-"""These settings only describe a run, and change nothing in it. Nested ones with such a name, such
-as a shipper's command, are compared."""
+_IGNORED_SETTINGS = ("started_utc", "command", "title", "hypothesis", "adaptable")
+"""These settings only describe a run, or the origin of its values. Nested ones with such a name,
+such as a shipper's command, are compared."""
 
 _DUPLICATE_SETTINGS = ("settings.workload.", "run.seed")
 """Settings that begin like this repeat the experiment's."""

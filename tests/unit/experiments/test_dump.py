@@ -49,6 +49,12 @@ def test_a_new_file_has_only_what_differs(tmp_path: Path) -> None:
     assert YAML().load(text) == {"extends": "cascade", "name": "calm", "shape": {"cap_multiple": 4}}
 
 
+def test_a_new_file_has_the_values_as_they_were_typed(tmp_path: Path) -> None:
+    overrides = ["recovery_s=5m", "workload.deployment=./chart"]
+    text = extending_file(tmp_path / "mine.yaml", read_source("cascade"), overrides)
+    assert "recovery_s: 5m\nworkload:\n  deployment:\n    path: ./chart\n#" in text
+
+
 @pytest.mark.parametrize(
     ("parent", "name"), [("team.yaml", "../team.yaml"), ("me/domino", "./domino")]
 )
