@@ -7,6 +7,7 @@ ended (docs/developing/sizing.md).
 
 from collections.abc import Mapping
 from dataclasses import astuple, dataclass
+from enum import Enum, auto
 from pathlib import Path
 from typing import Any, Self
 
@@ -39,7 +40,7 @@ class SizingFigures(BaseModel, frozen=True):
     """Holds the caps, and the CPU use that was measured under them in the steady phase.
 
     Attributes:
-        asked_multiple: the multiple that the sizing aimed at for the app nodes.
+        asked_multiple: `shape.cap_multiple`, or the lower multiple that fitted the machine.
         achieved_multiple: an app node's cap divided by its measured use.
         fixed: whether the run kept the caps of another run.
         line_cpu_s: the CPU time that the shipper needs for one log line.
@@ -82,6 +83,14 @@ class MachineCheck(BaseModel, frozen=True):
     share_from_earlier_run: bool | None = None
 
 
+class Inheritance(Enum):
+    """Says what a run takes from the run that it is compared with."""
+
+    NOTHING = auto()  # It sizes its nodes as a single run does.
+    MULTIPLE = auto()  # It has its own caps at the other run's multiple, and an equally long flood.
+    CAPS = auto()  # It has the caps and the backlog of the other run.
+
+
 class SizingRecord(BaseModel, frozen=True):
     """Holds the result of a run's sizing. Runs that are compared start from the same record.
 
@@ -112,6 +121,13 @@ class SizingRecord(BaseModel, frozen=True):
     caps_core_node_work_ms: float | None = None
     control_flood_slowdown: float | None = None
     is_compared: bool = False
+
+    @property
+    def inheritance(self) -> Inheritance:
+        """Return what a run takes that starts from this record."""
+        if self.caps:
+            return Inheritance.CAPS
+        return Inheritance.MULTIPLE if self.sizing else Inheritance.NOTHING
 
     @property
     def pods_weight_ratio(self) -> float | None:

@@ -3,6 +3,9 @@
 A cap is a *multiple* of the use at rest: with a use of 0.1 cores, a multiple of 2.4 gives 0.24
 cores. The *app nodes* run the workload. The *core node* runs Kafka and Consul's servers, and each
 of those servers can have a cap of its own.
+
+The experiment has `shape.cap_multiple`. The *asked* multiple is that, or a lower one if the caps
+would not fit the machine. The *achieved* multiple is the one that is measured under the caps.
 """
 
 from dataclasses import asdict, dataclass, replace
@@ -44,23 +47,23 @@ class CappedUse:
     """Holds the nodes' use that was measured under a `CapPlan`."""
 
     caps: CpuCaps
-    target_multiple: float
+    asked_multiple: float
     use: CpuUse
 
     @property
-    def multiple(self) -> float:
+    def achieved_multiple(self) -> float:
         """Return the multiple that the app nodes really have."""
         return self.caps.app_cap_cores / self.use.app_cores
 
     @property
     def error_share(self) -> float:
-        """Return 0.1 if the multiple is 10 % above or below its target."""
-        return abs(self.multiple / self.target_multiple - 1)
+        """Return 0.1 if the multiple is 10 % above or below the one that was asked for."""
+        return abs(self.achieved_multiple / self.asked_multiple - 1)
 
     def describe_error(self) -> str:
         return (
-            f"the app nodes' cap is {self.multiple:.2f} times their use "
-            f"instead of {self.target_multiple:g} times"
+            f"the app nodes' cap is {self.achieved_multiple:.2f} times their use "
+            f"instead of {self.asked_multiple:g} times"
         )
 
     def figures(self) -> SizingFigures:
@@ -71,8 +74,8 @@ class CappedUse:
             core_use_cores=round(self.use.core_cores, 4),
             consul_use_cores=round(self.use.consul_cores, 4),
             consul_leader_use_cores=round(self.use.consul_leader_cores, 4),
-            asked_multiple=self.target_multiple,
-            achieved_multiple=round(self.multiple, 3),
+            asked_multiple=self.asked_multiple,
+            achieved_multiple=round(self.achieved_multiple, 3),
             core_throttled_share=round(self.use.core_throttled_share, 3),
         )
 
@@ -82,10 +85,10 @@ class CapPlan:
     """Holds a set of caps, and the multiple that the app nodes should have under them."""
 
     caps: CpuCaps
-    target_multiple: float
+    asked_multiple: float
 
     def measured(self, use: CpuUse) -> CappedUse:
-        return CappedUse(self.caps, self.target_multiple, use)
+        return CappedUse(self.caps, self.asked_multiple, use)
 
 
 class CapPlanner:

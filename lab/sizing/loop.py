@@ -257,7 +257,7 @@ def _are_similar(old: CpuCaps, new: CpuCaps) -> bool:
 
 def _describe_cap(capped: CappedUse) -> str:
     cap_cores = capped.caps.app_cap_cores
-    return f"the cap of {cap_cores:.3f} cores is {capped.multiple:.2f} times the use"
+    return f"the cap of {cap_cores:.3f} cores is {capped.achieved_multiple:.2f} times the use"
 
 
 def _describe_use(use: CpuUse) -> str:

@@ -8,14 +8,13 @@ time for shipping one log line. From both follow *corrections* to the experiment
 """
 
 from collections.abc import Callable, Mapping, Sequence
-from enum import Enum, auto
 from typing import NamedTuple
 
 from lab.checkers.speed import describe_change
 from lab.core.protocols import LoadGenerator
 from lab.core.series import CORE_NODE_CORES_TARGET
 from lab.experiments.experiment import Experiment
-from lab.history.sizing import MachineCheck, SizingFigures, SizingRecord
+from lab.history.sizing import Inheritance, MachineCheck, SizingFigures, SizingRecord
 from lab.platform.cluster import ManagedCluster
 from lab.probes.speed import SpeedProbe
 from lab.sizing import flood
@@ -49,28 +48,6 @@ class _WorkTimes(NamedTuple):
     now_ms: float
 
 
-class _Mode(Enum):
-    """Says where a run gets its caps and its backlog."""
-
-    CALIBRATED = auto()  # Its own caps, and a backlog that is computed for them.
-    STORED_COST = auto()  # The same for another load, with the line's cost of the last calibration.
-    GIVEN_BACKLOG = auto()  # Its own caps, and the backlog that it starts with.
-    SAME_FLOOD = auto()  # Its own caps at an earlier run's multiple, and an equally long flood.
-    SAME_CAPS = auto()  # The caps and the backlog of an earlier run.
-
-
-def _choose_mode(requested: Experiment, inherited: SizingRecord) -> _Mode:
-    if inherited.caps:
-        return _Mode.SAME_CAPS
-    if inherited.sizing:
-        return _Mode.SAME_FLOOD
-    if needs_calibration(requested) and can_calibrate(requested):
-        return _Mode.CALIBRATED
-    if may_correct(requested, BACKLOG_FIELD) and flood.has_calibrated_line_cost(requested):
-        return _Mode.STORED_COST
-    return _Mode.GIVEN_BACKLOG
-
-
 class NodeSizing:
     """Owns the caps, the calibration and the backlog of a run with `shape.capped`.
 
@@ -85,6 +62,7 @@ class NodeSizing:
     Attributes:
         experiment: the experiment with the corrections so far.
         guard: keeps the final caps in place for the rest of the run.
+        uses_calibration: whether this run calibrates the machine, unless its calibration fits.
         burst_lines: the lines that the calibration wrote, which the run's totals leave out.
         record: the result for the history, which is empty until `settle` returns.
         neighbours: the run's small further clusters, which `settle` caps too.
@@ -107,7 +85,12 @@ class NodeSizing:
         self._console = console
         self._require_disk = require_disk
 
-        self._mode = _choose_mode(requested, inherited)
+        self._inheritance = inherited.inheritance
+        self.uses_calibration = (
+            self._inheritance is Inheritance.NOTHING
+            and needs_calibration(requested)
+            and can_calibrate(requested)
+        )
         self._corrections = Corrections(inherited.calibrated_values)
 
         self.guard = CapGuard(cluster)
@@ -119,10 +102,6 @@ class NodeSizing:
         self.record = SizingRecord()
         self.neighbours: Sequence[ManagedCluster] = ()
         self.neighbour_caps: dict[str, dict[str, float]] = {}
-
-    @property
-    def uses_calibration(self) -> bool:
-        return self._mode is _Mode.CALIBRATED
 
     def speed_probes(
         self, app_cores: Sequence[int], core_node_cores: Sequence[int]
@@ -146,7 +125,7 @@ class NodeSizing:
         """
         steady_from = SidecarTotals.read(self._cluster)
         use = self._warm_up(self._new_loop(wait, record_event))
-        if self._mode is _Mode.CALIBRATED:
+        if self.uses_calibration:
             calibration = self._calibrate(use, load, wait, steady_from)
             drain_s = self._requested.workload.drain_s
             self._correct_experiment(backlog_and_consul_values(calibration, drain_s))
@@ -163,13 +142,13 @@ class NodeSizing:
         self.record = self._make_record(final, flood_figures)
         self.guard.keep(final.caps, self.experiment.shape)
         self._print_corrections()
-        if self._mode is _Mode.SAME_CAPS:
+        if self._inheritance is Inheritance.CAPS:
             self._warn_of_changed_speed()
         return self.experiment
 
     def _new_loop(self, wait: Wait, record_event: Callable[..., object]) -> SizingLoop:
         """Return a loop for the experiment with the corrections so far."""
-        is_on_its_own = self._mode not in (_Mode.SAME_FLOOD, _Mode.SAME_CAPS)
+        is_on_its_own = self._inheritance is Inheritance.NOTHING
         planner = CapPlanner(self._cluster, self.experiment, may_lower_multiple=is_on_its_own)
         return SizingLoop(
             self._cluster, self.experiment, planner, self._console, wait, record_event
@@ -181,7 +160,7 @@ class NodeSizing:
 
     def _warm_up(self, loop: SizingLoop) -> CpuUse:
         use = loop.warm_up()
-        return use if self._mode is _Mode.SAME_CAPS else loop.await_fit(use)
+        return use if self._inheritance is Inheritance.CAPS else loop.await_fit(use)
 
     def _calibrate(
         self, use: CpuUse, load: LoadGenerator, wait: Wait, steady_from: SidecarTotals
@@ -212,8 +191,8 @@ class NodeSizing:
             return loop.adopt(self._inherited.caps, use)
 
         final = loop.adjust(use)
-        if final.target_multiple != self.experiment.shape.cap_multiple:
-            self._correct_experiment({CAP_MULTIPLE_FIELD: final.target_multiple})
+        if final.asked_multiple != self.experiment.shape.cap_multiple:
+            self._correct_experiment({CAP_MULTIPLE_FIELD: final.asked_multiple})
         return final
 
     def _cap_neighbours(self, wait: Wait) -> None:
@@ -227,10 +206,18 @@ class NodeSizing:
             )
 
     def _plan_backlog(self, final: CappedUse) -> _FloodFigures:
-        if self._mode in (_Mode.CALIBRATED, _Mode.STORED_COST) and self.calibration:
-            return self._plan_calibrated_backlog(final, self.calibration.line_cpu_s)
-        if self._mode is _Mode.SAME_FLOOD and self._inherited.sizing:
+        if self._inheritance is Inheritance.CAPS:
+            return {}
+        if self._inherited.sizing:
             return self._plan_same_flood(final, earlier=self._inherited.sizing)
+
+        # Another load can use the line's cost of the last calibration.
+        requested = self._requested
+        has_cost = may_correct(requested, BACKLOG_FIELD) and flood.has_calibrated_line_cost(
+            requested
+        )
+        if self.calibration and (self.uses_calibration or has_cost):
+            return self._plan_calibrated_backlog(final, self.calibration.line_cpu_s)
         return {}
 
     def _plan_calibrated_backlog(self, final: CappedUse, line_cpu_s: float) -> _FloodFigures:
@@ -262,16 +249,16 @@ class NodeSizing:
     def _make_record(self, final: CappedUse, flood_figures: _FloodFigures) -> SizingRecord:
         """Read the limits back from the nodes, which raises if they differ, and record them."""
         node_limits = verify_caps(self._cluster, final.caps, self.experiment.shape)
-        keeps_caps = self._mode is _Mode.SAME_CAPS
+        inherits_caps = self._inheritance is Inheritance.CAPS
 
         # With these fields, the checkers tell whether the machine's speed spoils a comparison.
         passed_on = {"is_compared", "control_flood_slowdown"}
-        if keeps_caps:
+        if inherits_caps:
             passed_on |= {"caps_host_work_ms", "caps_flood_host_work_ms", "caps_core_node_work_ms"}
 
         return SizingRecord(
             caps=final.caps,
-            sizing=final.figures().model_copy(update={"fixed": keeps_caps, **flood_figures}),
+            sizing=final.figures().model_copy(update={"fixed": inherits_caps, **flood_figures}),
             machine_check=MachineCheck(nodes=node_limits),
             cpu_weights=self._cluster.cpu_weights(),
             # All values for this machine, and then those that the experiment has taken.

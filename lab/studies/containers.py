@@ -106,9 +106,9 @@ class ContainerRunner:
 
     def _sizing_from(self, source: SizingSource, experiment: Experiment) -> SizingRecord | None:
         conclusive_runs = filter(has_conclusive_run, source.runs)
-        if sizing := inherit_sizing(conclusive_runs, experiment, keep_caps=source.keep_caps):
+        if sizing := inherit_sizing(conclusive_runs, experiment, source.inheritance):
             return sizing
-        return inherit_sizing([self._ensure_sizing_run()], experiment, keep_caps=source.keep_caps)
+        return inherit_sizing([self._ensure_sizing_run()], experiment, source.inheritance)
 
     def _ensure_sizing_run(self) -> Path:
         """Run only the first variant's steady phase, unless that is stored. Return its folder."""

@@ -20,9 +20,10 @@ from lab.experiments.fixes import expect_to_hold, find_fix, fix_settings, refuse
 from lab.experiments.load import ExperimentSource, load_experiment
 from lab.experiments.overrides import overridden_by
 from lab.history.history import History
+from lab.history.sizing import Inheritance
 from lab.report.common_time import CommonTime
 from lab.report.fix_effect import FixEffect
-from lab.studies.shared_caps import Sharing, sharing_between
+from lab.studies.shared_caps import inheritance_between
 from lab.studies.sweep.plan import as_arm_name
 
 
@@ -79,13 +80,15 @@ class FixTest:
         return sentences
 
     @property
-    def keeps_caps(self) -> bool:
-        """Return whether the nodes get the control's CPU limits, and not only the same headroom."""
-        return sharing_between(self.unfixed, self.fixed) is Sharing.CAPS
+    def inheritance(self) -> Inheritance:
+        """Return what the run takes from its control, which is at least the multiple."""
+        if inheritance_between(self.unfixed, self.fixed) is Inheritance.CAPS:
+            return Inheritance.CAPS
+        return Inheritance.MULTIPLE
 
     def describe_conditions(self) -> str:
         """Say what both runs have in common. The "flood" is the shipping of the backlog of logs."""
-        if self.keeps_caps:
+        if self.inheritance is Inheritance.CAPS:
             return "with the same CPU caps and backlog"
         return "with the same CPU headroom and an equally long flood"
 

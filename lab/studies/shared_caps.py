@@ -9,54 +9,44 @@ of the first run, scaled only if it asks for another multiple. docs/developing/s
 import json
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
-from enum import Enum, auto
 from pathlib import Path
 
 from lab.checkers.speed import flood_slowdown, reference_settings
 from lab.experiments.experiment import Experiment
 from lab.history.history import HISTORY_FILE, History
-from lab.history.sizing import CpuCaps, SizingRecord
+from lab.history.sizing import CpuCaps, Inheritance, SizingRecord
 from lab.runner.folder import EXPERIMENT_FILE
-
-
-class Sharing(Enum):
-    """Says what a run takes from the run that it is compared with."""
-
-    NOTHING = auto()
-    MULTIPLE = auto()
-    CAPS = auto()
 
 
 @dataclass(frozen=True, slots=True)
 class SizingSource:
-    """Names the runs whose sizing a new run may take, best first. They need not exist.
-
-    Without `keep_caps`, the new run takes only the multiple, and measures its own caps.
-    """
+    """Names the runs whose sizing a new run may take, best first. They need not exist."""
 
     runs: Sequence[Path]
-    keep_caps: bool = True
+    inheritance: Inheritance = Inheritance.CAPS
 
 
-def sharing_between(first: Experiment, other: Experiment) -> Sharing:
+def inheritance_between(first: Experiment, other: Experiment) -> Inheritance:
     """Return what a run of `other` must take from a run of `first` for a fair comparison."""
     if not (first.shape.capped and other.shape.capped):
-        return Sharing.NOTHING
+        return Inheritance.NOTHING
     if _load_at_rest(first) != _load_at_rest(other):
-        return Sharing.CAPS
-    return Sharing.MULTIPLE if first.shape == other.shape else Sharing.NOTHING
+        return Inheritance.CAPS
+    return Inheritance.MULTIPLE if first.shape == other.shape else Inheritance.NOTHING
 
 
 def inherit_sizing(
-    folders: Iterable[Path], experiment: Experiment, *, keep_caps: bool
+    folders: Iterable[Path], experiment: Experiment, inheritance: Inheritance
 ) -> SizingRecord | None:
     """Return the sizing that `experiment` starts from, or None if no run in `folders` has caps."""
     for folder in folders:
         history = History.read(folder / HISTORY_FILE)
         caps = history.sizing.caps
         if caps and caps.core_cap_cores != 0:  # A cap of 0 is no cap.
+            if inheritance is not Inheritance.CAPS:
+                return _record_for_follower(history, caps=None)
             scaled_caps = _scale_to_requested_multiple(caps, experiment, folder, history.sizing)
-            return _record_for_follower(history, scaled_caps if keep_caps else None)
+            return _record_for_follower(history, scaled_caps)
     return None
 
 

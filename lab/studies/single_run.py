@@ -159,7 +159,7 @@ class RunRequest:
         control = run_or_reuse_control(fix, out, self.control_command, console)
 
         # The nodes' CPU limits are derived from the control, and the run lasts at least as long.
-        sizing = inherit_sizing([control.folder], fix.fixed, keep_caps=fix.keeps_caps)
+        sizing = inherit_sizing([control.folder], fix.fixed, fix.inheritance)
         experiment = extend_to_outlast(fix.fixed, [control.folder])
         own_shipper = prepare_own_shipper(experiment, console)
         run = dispatch.run_experiment(

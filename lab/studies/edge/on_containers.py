@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from lab.core.errors import LabError
 from lab.core.formatting import pluralize
 from lab.experiments.experiment import Experiment
+from lab.history.sizing import Inheritance
 from lab.live.console import LabConsole
 from lab.runner.folder import EXPERIMENT_FILE
 from lab.studies.attempts import (
@@ -40,7 +41,7 @@ from lab.studies.edge.spec import (
     value_in_experiment,
 )
 from lab.studies.edge.thresholds import estimate_hints
-from lab.studies.shared_caps import Sharing, SizingSource, sharing_between
+from lab.studies.shared_caps import SizingSource, inheritance_between
 from lab.studies.study import Study
 from lab.studies.sweep.plan import Variant
 
@@ -129,15 +130,17 @@ class ContainerSearch:
         """
         mildest = self.spec.experiments_at(self.spec.axis.harmless)[0]
         harshest = self._harshest()[0]
-        across_range = sharing_between(mildest, harshest)
-        if across_range is Sharing.CAPS:
+        across_range = inheritance_between(mildest, harshest)
+        if across_range is Inheritance.CAPS:
             return SizingSource(runs=[])  # No run has the usual load, so the runner makes one.
 
         earlier_runs = self._conclusive_runs_of(self.spec.arms[0])
-        across_arms = sharing_between(harshest, experiment)
-        arm_changes_load = across_arms is Sharing.CAPS
+        across_arms = inheritance_between(harshest, experiment)
+        arm_changes_load = across_arms is Inheritance.CAPS
         # Equal nodes are sized only once, because a new sizing can also change the number of pods.
-        has_equal_nodes = across_range is Sharing.MULTIPLE and across_arms is Sharing.MULTIPLE
+        has_equal_nodes = (
+            across_range is Inheritance.MULTIPLE and across_arms is Inheritance.MULTIPLE
+        )
         if arm_changes_load or (has_equal_nodes and earlier_runs):
             return SizingSource(earlier_runs)
         return None

@@ -5,9 +5,10 @@ fixed multiple of it. To be comparable with the first variant, a *follower* take
 a run of the first variant instead, or even the caps themselves. `shared_caps.py` says why.
 """
 
+from lab.history.sizing import Inheritance
 from lab.live.console import LabConsole
 from lab.studies.attempts import has_conclusive_run
-from lab.studies.shared_caps import Sharing, SizingSource, sharing_between
+from lab.studies.shared_caps import SizingSource, inheritance_between
 from lab.studies.study import Study
 from lab.studies.sweep.plan import PlannedRun, Variant
 
@@ -24,11 +25,11 @@ class SweepSizing:
         }
         self._varies_backlog = len(backlogs) > 1
 
-        self._sharing_by_follower: dict[Variant, Sharing] = {}
+        self._inheritance_by_follower: dict[Variant, Inheritance] = {}
         for variant in others:
-            sharing = self._sharing_with_first(variant)
-            if sharing is not Sharing.NOTHING:
-                self._sharing_by_follower[variant] = sharing
+            inheritance = self._inheritance_from_first(variant)
+            if inheritance is not Inheritance.NOTHING:
+                self._inheritance_by_follower[variant] = inheritance
 
     def source_for(self, run: PlannedRun) -> SizingSource | None:
         """Return where the run takes its sizing from, or None if it sizes its own nodes.
@@ -37,8 +38,8 @@ class SweepSizing:
         the caps of the first variant A, and the order be A1 B1 B2 A2. A1 sizes the nodes, B1 and B2
         follow A1, and A2 follows B2. A3 starts a new round, and sizes the nodes again.
         """
-        followers = self._sharing_by_follower
-        cap_keepers = [variant for variant in followers if followers[variant] is Sharing.CAPS]
+        followers = self._inheritance_by_follower
+        cap_keepers = [variant for variant in followers if followers[variant] is Inheritance.CAPS]
         this_round = [
             self._study.folder_of(variant, run.round) for variant in (self._first, *cap_keepers)
         ]
@@ -48,15 +49,17 @@ class SweepSizing:
         candidates = this_round + earlier_rounds
 
         if run.variant in followers:
-            return SizingSource(candidates, keep_caps=run.variant in cap_keepers)
+            return SizingSource(candidates, followers[run.variant])
 
         if run.variant == self._first and followers and any(map(has_conclusive_run, this_round)):
-            return SizingSource(candidates, keep_caps=bool(cap_keepers))
+            return SizingSource(
+                candidates, Inheritance.CAPS if cap_keepers else Inheritance.MULTIPLE
+            )
         return None
 
     def warn_of_larger_variant(self, console: LabConsole) -> None:
         """Warn if a variant has more Consul agents than the one for which the caps are sized."""
-        if not self._study.plan.is_on_kind or not self._sharing_by_follower:
+        if not self._study.plan.is_on_kind or not self._inheritance_by_follower:
             return
 
         # More agents change the load at rest, so such a variant keeps the caps if it has any.
@@ -67,14 +70,14 @@ class SweepSizing:
                 "whose caps it keeps; if it cannot start, put it first"
             )
 
-    def _sharing_with_first(self, variant: Variant) -> Sharing:
+    def _inheritance_from_first(self, variant: Variant) -> Inheritance:
         experiments = self._study.experiments
-        sharing = sharing_between(experiments[self._first], experiments[variant])
+        inheritance = inheritance_between(experiments[self._first], experiments[variant])
 
         # If the outages leave different amounts of logs, all runs need equal caps.
-        if sharing is Sharing.MULTIPLE and self._varies_backlog:
-            return Sharing.CAPS
-        return sharing
+        if inheritance is Inheritance.MULTIPLE and self._varies_backlog:
+            return Inheritance.CAPS
+        return inheritance
 
     def _count_agents(self, variant: Variant) -> int:
         workload = self._study.experiments[variant].workload

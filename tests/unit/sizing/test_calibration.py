@@ -8,6 +8,7 @@ from machine_model import APP, LINES_PER_POD_S, ROOMY, Machine
 from lab.backends.kind import calibration
 from lab.core.errors import Aborted
 from lab.experiments.load import EXPERIMENTS, load_experiment
+from lab.history.sizing import Inheritance
 from lab.runner.folder import write_experiment
 from lab.sizing import corrections
 from lab.sizing.budget import DoesNotFit
@@ -43,7 +44,7 @@ def flood_s(machine, experiment):
     )
 
 
-def follow(first, folder, *, keep_caps, work_ms=1.5):
+def follow(first, folder, inheritance, work_ms=1.5):
     """Store a run with the sizing of `first`, and return the record from which a compared run starts."""
     story = (
         histories.baseline()
@@ -52,7 +53,7 @@ def follow(first, folder, *, keep_caps, work_ms=1.5):
     )
     story.add(50, "phase", phase="steady", state="end", settings=first.settings)
     write_experiment(histories.store(story.stop(120).history(), folder), first.experiment)
-    return inherit_sizing([folder], load_experiment("cascade"), keep_caps=keep_caps)
+    return inherit_sizing([folder], load_experiment("cascade"), inheritance)
 
 
 def test_the_experiments_on_cascades_platform_have_it_in_their_files():
@@ -165,13 +166,13 @@ def test_the_users_own_multiple_is_never_lowered(start):
         start(Machine(), "shape.cap_multiple=3")
 
 
-@pytest.mark.parametrize("keep_caps", [True, False])
+@pytest.mark.parametrize("inheritance", [Inheritance.CAPS, Inheritance.MULTIPLE])
 def test_a_run_that_follows_one_with_a_lowered_multiple_has_that_multiple(
-    start, tmp_path, keep_caps
+    start, tmp_path, inheritance
 ):
     first = start(machine := Machine(speed=0.85))
     assert (
-        start(machine, given=follow(first, tmp_path / "first", keep_caps=keep_caps)).experiment
+        start(machine, given=follow(first, tmp_path / "first", inheritance)).experiment
         == first.experiment
     )
 
@@ -187,7 +188,7 @@ def test_a_fix_that_sizes_its_own_nodes_has_the_same_multiple_and_flood_at_anoth
     fix = start(
         machine,
         "kafka.quota=true",
-        given=follow(first, tmp_path / "first", keep_caps=False, work_ms=2),
+        given=follow(first, tmp_path / "first", Inheritance.MULTIPLE, work_ms=2),
     )
     assert fix.settings["sizing"]["achieved_multiple"] == pytest.approx(2.4, abs=0.01)
     assert flood_s(machine, fix.experiment) == pytest.approx(first_flood_s, rel=0.02)
@@ -204,7 +205,7 @@ def test_a_fix_that_sizes_its_own_nodes_does_not_lower_the_multiple(start, tmp_p
     machine.speed = 1
     assert (
         start(
-            machine, given=follow(first, tmp_path / "first", keep_caps=False)
+            machine, given=follow(first, tmp_path / "first", Inheritance.MULTIPLE)
         ).experiment.shape.cap_multiple
         == 2.4
     )
@@ -373,7 +374,7 @@ def test_an_arm_that_keeps_the_caps_of_a_run_without_faults_gets_the_calibrated_
     start, tmp_path
 ):
     first = start(machine := Machine(work_speed=3), name="baseline")
-    arm = start(machine, given=follow(first, tmp_path / "first", keep_caps=True))
+    arm = start(machine, given=follow(first, tmp_path / "first", Inheritance.CAPS))
     assert (arm.experiment, arm.settings["caps_host_work_ms"]) == (start(machine).experiment, 1.5)
 
 

@@ -9,7 +9,7 @@ from machine_model import APP, CORE, ROOMY, Machine
 
 from lab.core.errors import Aborted, Refused
 from lab.experiments.load import load_experiment
-from lab.history.sizing import SizingRecord
+from lab.history.sizing import Inheritance, SizingRecord
 from lab.sizing import measure
 from lab.sizing.caps import SizingMissed
 from lab.sizing.loop import ADJUST_TIMEOUT_S
@@ -33,7 +33,7 @@ def start(start, monkeypatch):
 
 
 def released_record():
-    return inherit_sizing([RELEASED_RUN], load_experiment("cascade"), keep_caps=True)
+    return inherit_sizing([RELEASED_RUN], load_experiment("cascade"), Inheritance.CAPS)
 
 
 def test_a_steady_machine_gets_exact_caps_at_once(start):
