@@ -260,7 +260,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
     fewer = {"workload.pods": 10, "workload.requests_per_s": 4.0}
     store_run(
         Path("runs/adapted"),
-        Corrections(values=fewer | {"shape.cap_period_s": 0.75}).apply(test.unfixed),
+        Corrections(values=fewer | {"shape.cap_multiple": 2.1}).apply(test.unfixed),
         LOST,
     )
     assert (
@@ -268,7 +268,7 @@ def test_a_run_that_the_lab_adapted_to_the_machine_is_compared(tmp_path, monkeyp
     )  # Without a record of corrections, the user chose these values.
     settings = {
         "caps": {"app_cap_cores": 0.1, "core_cap_cores": 0.5},
-        "corrections": fewer | {"shape.cap_period_s": 0.75},
+        "corrections": fewer | {"shape.cap_multiple": 2.1},
     }
     with Path("runs/adapted/history.jsonl").open("a") as history:
         history.write(

@@ -187,7 +187,7 @@ def test_the_stored_comparison_shows_the_caps_and_the_backlog_of_both_runs_on_th
     caps = [f"<td>{run.history.sizing.caps.app_cap_cores:.3g}, " for run in (fixed, unfixed)]
     assert page.index(caps[0]) < page.index(caps[1])
     assert (
-        page.count("<b>stopped</b>"),
+        page.count("<td>stopped</td>"),
         "largest backlog of logs" in page,
         "No request or deploy failed" in page,
     ) == (9, True, True)
