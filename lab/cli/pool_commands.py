@@ -110,7 +110,8 @@ def pool(
 
     if out is not None:
         content = {"opening": opening, "heads": headings, "rows": rows, "limits": caveats}
-        write_output(out, render_template("pool.html.j2", None, agents=f"{agents:,}", **content))
+        page = render_template("simulator/pool.html.j2", None, agents=f"{agents:,}", **content)
+        write_output(out, page)
         console.line(f"page: {out}")
     console.next_steps(("lab sim validate --quick", "compare the model with published results"))
 

@@ -17,26 +17,26 @@ from lab.core import formatting
 TEMPLATE_FOLDER = Path(__file__).parent / "templates"
 STYLE_SHEET_FILES = (
     "vendor/uplot.min.css",
-    "page.css",
-    "parts.css",
-    "overview.css",
-    "pod_moves.css",
-    "small.css",
-    "board.css",
-    "folds.css",
+    "styles/page.css",
+    "styles/parts.css",
+    "styles/overview.css",
+    "styles/pod_moves.css",
+    "styles/small.css",
+    "styles/board.css",
+    "styles/folds.css",
 )
 SCRIPT_FILES = (
     "vendor/uplot.min.js",
-    "format.js",
-    "lines.js",
-    "plot.js",
-    "charts.js",
-    "controls.js",
-    "numbers.js",
-    "log.js",
-    "folds.js",
-    "save.js",
-    "fit.js",
+    "scripts/format.js",
+    "scripts/lines.js",
+    "scripts/plot.js",
+    "scripts/charts.js",
+    "scripts/controls.js",
+    "scripts/numbers.js",
+    "scripts/log.js",
+    "scripts/folds.js",
+    "scripts/save.js",
+    "scripts/fit.js",
 )
 
 

@@ -113,7 +113,7 @@ class ReportSite:
     def _list_reply(self) -> HttpReply:
         entries = self._index.list_runs()
         pair = _suggest_pair(entries)
-        page = render_template("site.html.j2", None, entries=entries, pair=pair)
+        page = render_template("site/site.html.j2", None, entries=entries, pair=pair)
         return HttpReply(200, HTML_CONTENT_TYPE, page.encode())
 
     def _diff_reply(self, query: Mapping[str, str]) -> HttpReply:
@@ -156,5 +156,5 @@ def _parse_replay_speed(query: Mapping[str, str]) -> float:
 
 
 def _error_page(error: LabError, status: int) -> HttpReply:
-    page = render_template("nothing.html.j2", None, error=error)
+    page = render_template("site/nothing.html.j2", None, error=error)
     return HttpReply(status, HTML_CONTENT_TYPE, page.encode(errors="replace"))

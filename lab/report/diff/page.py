@@ -88,7 +88,7 @@ def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
         link_marks.append({"link": link.link, "title": link.title, "bars": bars})
 
     return render_template(
-        "diff.html.j2",
+        "run/diff.html.j2",
         chain.chart_data(axis, axis_label, shades, panels),
         sides=[(run, summarize_run(run.history, run.verdict)) for run in sides],
         title=_title(first, second),

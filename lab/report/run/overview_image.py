@@ -76,7 +76,7 @@ def render_overview_svg(overview: Overview, verdict: Verdict) -> str:
         bottom += lanes[-1].height
 
     svg = render_template(
-        "overview.svg.j2",
+        "run/overview.svg.j2",
         None,
         overview=overview,
         caption=caption,
@@ -124,5 +124,6 @@ def _place_row(row: Row, top: int) -> Lane:
 @cache
 def _light_colours() -> dict[str, str]:
     """Return the colours of the page's style sheet by name. Its first rule has the light ones."""
-    first_rule, _, _ = (TEMPLATE_FOLDER / "page.css").read_text(encoding="utf-8").partition("}")
+    css = (TEMPLATE_FOLDER / "styles/page.css").read_text(encoding="utf-8")
+    first_rule, _, _ = css.partition("}")
     return dict(_COLOUR_VARIABLE.findall(first_rule))

@@ -75,7 +75,7 @@ def render_report(
     radius = verdict.evidence.blast_radius
 
     return render_template(
-        "page.html.j2",
+        "run/page.html.j2",
         chain.chart_data(whole, clock.axis_label, timeline["shades"], charts + neighbour_charts),
         live=None,
         run=history.header,
@@ -288,7 +288,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
 
     axis = run.axis or TimeAxis(0.0, 1.0)
     return render_template(
-        "page.html.j2",
+        "run/page.html.j2",
         chain.chart_data(axis, run.state.clock.axis_label, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
@@ -309,9 +309,9 @@ def _line_labels(panel: Panel) -> list[str]:
 
 def render_live_parts(run: PartialRun) -> str:
     """Render only the parts of the live page that change every second."""
-    return render_template("live_parts.html.j2", None, **run.template_variables)
+    return render_template("run/live_parts.html.j2", None, **run.template_variables)
 
 
 def render_live_overview(run: PartialRun) -> str:
     """Render the overview of the live page, which costs more than the other parts."""
-    return render_template("live_overview.html.j2", None, overview=run.overview)
+    return render_template("run/live_overview.html.j2", None, overview=run.overview)

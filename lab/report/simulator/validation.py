@@ -49,7 +49,7 @@ def render_page(rows: Sequence[ValidationRow]) -> str:
         table.append(_TableRow(format_cells(row), plot_geometry(row), row.passes, note, row.source))
 
     return render_template(
-        "validation.html.j2",
+        "simulator/validation.html.j2",
         chart_data=None,
         rows=table,
         passing=sum(row.passes for row in rows),

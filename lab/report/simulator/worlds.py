@@ -308,7 +308,7 @@ def _format_residual(row: ComparedMeasure) -> str:
 def render_page(comparison: WorldComparison, facts: Sequence[str]) -> str:
     """Return the page as HTML. `facts` are sentences about the runs and the calibration."""
     return render_template(
-        "worlds.html.j2",
+        "simulator/worlds.html.j2",
         chart_data=None,
         answer=summarize_comparison(comparison),
         facts=facts,

@@ -82,7 +82,7 @@ def render_page(
     plots = [lay_out_plot(figure, attempts) for figure in figures]
 
     return render_template(
-        "sweep.html.j2",
+        "studies/sweep.html.j2",
         chart_data=None,
         experiment=experiment,
         changes=", ".join(changes),

@@ -102,7 +102,7 @@ def render_edge_page(
     """Return the page as HTML. The same input gives the same bytes."""
     first_arm = searches[0]
     return render_template(
-        "edge.html.j2",
+        "studies/edge.html.j2",
         None,
         experiment=experiment,
         changes=", ".join(changes),
