@@ -8,6 +8,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import Self
 
+from lab.checkers.links.broker_away import silences_s
 from lab.checkers.links.log_flood import broker_heal_events, broker_release_s
 from lab.checkers.periods import length_s
 from lab.checkers.run_times import RunTimes
@@ -54,7 +55,8 @@ class IncidentClock:
 
         returned_s = broker_release_s(history, times)  # Kafka returns when its fault is healed.
         if returned_s is not None and returned_s <= times.end_s:
-            returned_once = len(broker_heal_events(history)) == 1
+            outages = [period for period in silences_s(history, times) if period[0] < returned_s]
+            returned_once = len(broker_heal_events(history)) == 1 and len(outages) <= 1
             return cls(returned_s, KAFKA_RETURN if returned_once else LAST_KAFKA_RETURN)
 
         for fault in history.faults:

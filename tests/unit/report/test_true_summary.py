@@ -130,3 +130,4 @@ def test_with_a_broker_that_flaps_the_effects_date_from_its_first_outage():
     lag_s = story.link(6).fired_at_s - (FLOOD - 1)
     opening = f"Starting {lag_s:.0f} s after the first of Kafka's 2 outages of up to 45 s,"
     assert opening in told(*story.judged())
+    assert "after Kafka's last return" in told(*story.judged())
