@@ -15,6 +15,7 @@ from lab.alerts.evaluation import Evaluation, Evaluator
 from lab.alerts.notes import lead_notes
 from lab.alerts.result import STATUSES, AlertPeriod, AlertResult, RunAlerts, Status
 from lab.alerts.rules import Rule, load_rules
+from lab.backends.gc_control import gc_disabled
 from lab.backends.judging import JudgedRun
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.periods import merge_periods
@@ -68,6 +69,7 @@ class _RunCheck:
         if evictions:
             self._evicted_s = self._reported_s(self._started_s + evictions[0].at_s)
 
+    @gc_disabled()
     def evaluate(self, rules: Sequence[Rule], program: Path) -> RunAlerts:
         history = self.run.history
         # The first sizing follows the calibration's burst of logs, if the run has one.

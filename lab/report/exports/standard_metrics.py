@@ -17,6 +17,9 @@ UNDATED_INTERVAL_S_MAX = 10.0
 for new ones. The rest stays undated, because Prometheus keeps a dated series for 5 minutes after
 it has gone."""
 
+_ALWAYS_DATED_METRIC = "kafka_topic_partition_current_offset"
+"""Without dates, a faster scrape would see this counter stand still and jump in turns."""
+
 _METRICS_WITH_UNIX_TIME = frozenset({"kube_lease_renew_time", "kubelet_pleg_last_seen_seconds"})
 
 _Points = list[tuple[float | None, float]]
@@ -37,10 +40,10 @@ def latest_standard_metrics(scrapes: Iterable[Scrape], started_s: float) -> Iter
     """Yield the samples of each target's latest scrape."""
     points_by_series: dict[Series, _Points] = {}
     for scrape in scrapes:
-        is_dated = scrape.interval_s > UNDATED_INTERVAL_S_MAX
-        at_s = started_s + scrape.at_s if is_dated else None
+        is_rare = scrape.interval_s > UNDATED_INTERVAL_S_MAX
         for series, value in scrape.values.items():
-            points_by_series[series] = [(at_s, value)]
+            is_dated = is_rare or series.name == _ALWAYS_DATED_METRIC
+            points_by_series[series] = [(started_s + scrape.at_s if is_dated else None, value)]
     return _families(points_by_series)
 
 

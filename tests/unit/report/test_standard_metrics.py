@@ -45,6 +45,14 @@ def test_live_metrics_have_the_latest_scrapes_and_date_the_rare_ones():
     ]
 
 
+def test_kafkas_offset_is_dated_so_that_its_rate_is_right():
+    metrics = LiveMetrics("run")
+    metrics.observe([scrape(3.0, "kafka", 10, [["kafka_topic_partition_current_offset", {}, 7]])])
+
+    lines = sample_lines(prometheus_text(metrics.metric_families()))
+    assert lines == ['kafka_topic_partition_current_offset{job="kafka"} 7.0 3000']
+
+
 def test_a_replay_keeps_the_age_of_a_heartbeat():
     header = {"experiment": {"name": "e"}, "started_utc": "1970-01-01T00:16:40+00:00"}
     renewal = scrape(10.0, "state", 5, [["kube_lease_renew_time", {}, 1007]])
