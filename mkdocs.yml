@@ -49,6 +49,7 @@ nav:
   - The cascade:
       - Findings: cascade/findings.md
       - Your platform: cascade/your-platform.md
+      - cascade/margin.md
       - Your alerts: cascade/alerts.md
       - Tutorial: cascade/tutorial.md
       - The incident: cascade/incident.md

@@ -11,6 +11,7 @@ from lab.adapters.kubectl_proxy import KubectlProxy
 from lab.cli.context_options import ContextOption, KubeconfigOption
 from lab.cli.help import register_command
 from lab.cli.output import JsonOption
+from lab.core.errors import Aborted
 from lab.live.console import terminal
 from lab.margin.survey import survey_cluster
 from lab.margin.terminal import describe_survey
@@ -37,13 +38,20 @@ def margin_command(
 ) -> None:
     """Show which nodes of your cluster a burst could starve.
 
-    The margin is the CPU that kubelet and runtime keep when the pods want all of it, divided by
-    what they use now. It should be at least 2. Also names the log shippers without a CPU limit, and
-    counts the Consul agents inside pods. Needs kubectl, and the role in manifests/margin/role.yaml.
+    The margin is the CPU that the slice of kubelet and runtime keeps when the pods want all of it,
+    divided by what it uses now. It should be at least 2. A kubelet's answers give a range, and the
+    reports of the DaemonSet in manifests/margin give the exact margin. Also names the log shippers
+    without a CPU limit, and counts the Consul agents inside pods. Only reads. Needs kubectl, and
+    the role in manifests/margin/role.yaml, or with reports those in report-role.yaml.
     """
-    kube_context = resolve_context(context, kubeconfig)
-    with closing(KubectlProxy.shared(kube_context)) as proxy:
-        survey = survey_cluster(proxy, selector, SystemClock(), terminal(on_stderr=True))
+    progress = terminal(on_stderr=True)
+    try:
+        kube_context = resolve_context(context, kubeconfig)
+        with closing(KubectlProxy.shared(kube_context)) as proxy:
+            survey = survey_cluster(proxy, selector, SystemClock(), progress, kube_context.options)
+    except KeyboardInterrupt as interrupt:
+        cause = "it was interrupted, and has changed nothing"
+        raise Aborted("finish the command", cause) from interrupt
 
     if as_json:
         typer.echo(survey.model_dump_json())

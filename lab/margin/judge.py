@@ -1,66 +1,77 @@
-"""Computes a node's margin, chooses the step to take, and groups equal nodes.
+"""Computes the range of a node's margin, and groups equal nodes.
 
-A margin is a range if the kubelet does not report all that it depends on. A node is "ok" only if
-the low end is high enough, and "low" only if the high end is too low. Otherwise it is "unknown".
+A slice's margin is the CPU that it keeps on a full node, divided by the use of all services in it.
+A node has the margin of the worse of the kubelet's and the runtime's slice. Whatever was not read
+widens the range: the low end takes the worst case that fits the facts, and the high end the best.
+A node is "ok" only if the low end is high enough, and "low" only if the high end is too low.
 """
 
 import math
-import shlex
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from pathlib import PurePosixPath
-from typing import get_args
+import posixpath
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from typing import NamedTuple, get_args
 
-from lab.core.formatting import pluralize
+from lab.core.formatting import join_with_and, pluralize
 from lab.core.margin import CRITICAL_MARGIN, LOW_MARGIN, cpu_margin
-from lab.margin.cgroups import DEFAULT_WEIGHT_BY_VERSION, Cgroups
-from lab.margin.nodes import KubeletConfig, Node
-from lab.margin.result import Figures, NodeGroup, Status, Weight
-from lab.margin.usage import Usage
+from lab.margin import steps
+from lab.margin.facts import KnownWeight, NodeFacts, Pinning, is_within
+from lab.margin.pods import DaemonSetPods
+from lab.margin.result import READ_SOURCES, Figures, NodeGroup, NoMargin, Status, Use, Weight
 
-PODS_WEIGHT_DIVISOR = 3
-"""The fix gives a slice a third of the pods' weight, and so a quarter of a full node."""
-PROPERTY_BY_VERSION = {1: "CPUShares", 2: "CPUWeight"}
-DAEMONSET_FILE = "manifests/margin/kubelet-weight.yaml"
-MORE_CORES_STEP = "Give these nodes more cores or fewer pods."
+SYSTEM_SLICE = "/system.slice"
+UNSEEN = "(unseen)"
+"""This name stands for any cgroup that the kubelet does not show."""
 
 
-@dataclass(frozen=True, slots=True)
-class NodeFacts:
-    """Holds all that was read about one node."""
+class _Case(NamedTuple):
+    """Holds the ends of the margin for one place of the runtime and one pinning."""
 
-    name: str
-    node: Node
-    config: KubeletConfig
-    cgroups: Cgroups
-    weights_by_daemonset: Mapping[str, int]
-    usage: Usage
-
-    @property
-    def cores(self) -> float:
-        return min(self.node.cores, self.cgroups.cap_cores or math.inf)
+    low: float
+    high: float
+    services: tuple[str, ...]
 
 
-def judge_node(facts: NodeFacts) -> NodeGroup:
-    """Return a group of this one node, or raise `NoMargin` if a weight is unknown."""
-    weights = facts.cgroups.competing_weights(facts.config, facts.weights_by_daemonset)
-    margin, margin_max = _margin_range(facts, weights)
-    status = _status(margin, margin_max)
+def judge_node(name: str, facts: NodeFacts, daemonsets: DaemonSetPods) -> NodeGroup:
+    """Return a group of this one node, or raise `NoMargin`."""
+    for service in (facts.kubelet, *facts.runtimes):
+        if is_within(facts.pods, service) or is_within(service, facts.pods):
+            reason = "The kubelet or the runtime has no cgroup apart from the pods."
+            raise NoMargin(reason, "Start both as services of their own, such as systemd units.")
 
+    worst, margin_max = _margin_range(facts)
+    if daemonsets.is_fix_running and daemonsets.problem:
+        # The DaemonSet may have raised the weights, but its report is missing.
+        margin_max = max(margin_max, _margin_range(_with_fix(facts))[1])
+    if not (0 <= worst.low < math.inf and 0 <= margin_max < math.inf):
+        raise NoMargin("The node's counters or weights are impossible.", "Run this command again.")
+    status = _status(worst.low, margin_max)
+
+    weights = _describe_weights(facts, worst.services)
     figures = Figures(
         cores=facts.cores,
-        cgroup_version=facts.cgroups.version,
+        cgroup_version=facts.version,
         weights=weights,
-        reserved_cores=facts.config.reserved_cores,
-        kubelet_cores=facts.usage.kubelet_cores,
-        runtime_cores=facts.usage.runtime_cores,
-        runtime_cores_max=facts.usage.runtime_cores_max,
-        margin=margin,
+        reserved_cores=next((pinning.cores for pinning in facts.pinnings if pinning), None),
+        uses=tuple(_use(facts, entry.cgroup) for entry in weights if "pods" not in entry.holds),
+        margin=worst.low,
         margin_max=margin_max,
     )
-    step = None if status == "ok" else _choose_step(facts, weights, status)
+
+    step = None
+    if status == "unknown":
+        step = steps.narrowing_step(facts, daemonsets)
+    elif status != "ok":
+        is_fix_enough = _margin_range(_with_fix(facts))[1] >= LOW_MARGIN
+        step = steps.fixing_step(facts, daemonsets, is_fix_enough=is_fix_enough)
+
     return NodeGroup(
-        status=status, nodes=(facts.name,), figures=figures, reason=_explain(facts), step=step
+        status=status,
+        nodes=(name,),
+        figures=figures,
+        reason=_explain(facts, figures, daemonsets),
+        assumption=_describe_assumption(facts, weights),
+        step=step,
     )
 
 
@@ -94,105 +105,159 @@ def _status(margin: float, margin_max: float) -> Status:
     return "unknown"
 
 
-def _margin_range(facts: NodeFacts, weights: Sequence[Weight]) -> tuple[float, float]:
-    usage = facts.usage
-    most_use = {"kubelet": usage.kubelet_cores, "runtime": usage.runtime_cores_max}
-    least_use = {"kubelet": usage.kubelet_cores, "runtime": usage.runtime_cores or 0.0}
-
-    reserved_cores = facts.config.reserved_cores
-    if reserved_cores and facts.config.is_strict:
-        return reserved_cores / sum(most_use.values()), reserved_cores / sum(least_use.values())
-
-    margin = _lowest_margin(facts.cores, weights, most_use)
-    if reserved_cores:
-        # The services may be pinned to the reserved cores. There they meet only that part of the
-        # pods' weight, because the kernel spreads a cgroup's weight over the cores that it uses.
-        part = reserved_cores / facts.node.cores
-        pinned_margin = _lowest_margin(part * facts.cores, weights, most_use, pods_part=part)
-        margin = min(margin, pinned_margin)
-    return margin, _lowest_margin(facts.cores, weights, least_use)
+def _with_fix(facts: NodeFacts) -> NodeFacts:
+    raised = {
+        path: KnownWeight.exactly(weight, "daemonset")
+        for path, weight in steps.weights_to_raise(facts).items()
+    }
+    return replace(facts, weights={**facts.weights, **raised})
 
 
-def _lowest_margin(
-    cores: float,
-    weights: Sequence[Weight],
-    cores_by_role: Mapping[str, float],
-    pods_part: float = 1.0,
+def _margin_range(facts: NodeFacts) -> tuple[_Case, float]:
+    """Return the worst case that fits the facts, and the high end of the best one."""
+    cases = [
+        _judge_case(facts, (facts.kubelet, *runtimes), pinning)
+        for runtimes in _possible_runtimes(facts)
+        for pinning in facts.pinnings
+    ]
+    return min(cases, key=lambda case: case.low), max(case.high for case in cases)
+
+
+def _possible_runtimes(facts: NodeFacts) -> list[tuple[str, ...]]:
+    if facts.runtimes:
+        return [facts.runtimes]
+
+    unseen = [posixpath.join(parent, UNSEEN) for parent in ("/", posixpath.dirname(facts.kubelet))]
+    places = [facts.kubelet, SYSTEM_SLICE, *facts.weights, *unseen]
+    slices = [
+        facts.level_of(path)[0]
+        for path in places
+        if not (is_within(facts.pods, path) or is_within(path, facts.pods))
+    ]
+    return [(path,) for path in dict.fromkeys(slices)]
+
+
+def _judge_case(facts: NodeFacts, services: tuple[str, ...], pinning: Pinning | None) -> _Case:
+    levels = dict(map(facts.level_of, services))
+    uses = [_use(facts, path) for path in levels]
+
+    if pinning and pinning.is_strict:
+        most_cores = sum(use.cores_max for use in uses)
+        least_cores = sum(use.cores for use in uses)
+        most_cores = max(least_cores, min(most_cores, facts.outside_pods_cores or math.inf))
+        lows, highs = [pinning.cores / most_cores], [pinning.cores / least_cores]
+    else:
+        competing = {*levels, *levels.values()}
+        lows = [
+            _slice_margin(facts, competing, pinning, use, is_best_case=False)
+            for use in uses
+            if use.cores_max
+        ]
+        highs = [
+            _slice_margin(facts, competing, pinning, use, is_best_case=True)
+            for use in uses
+            if use.cores
+        ]
+
+    for path, quota_cores in facts.quota_cores.items():
+        if path != "/" and any(is_within(service, path) for service in services):
+            use = _use(facts, path)
+            lows.append(quota_cores / use.cores_max if use.cores_max else math.inf)
+            highs.append(quota_cores / use.cores if use.cores else math.inf)
+    return _Case(min(lows), min(highs), services)
+
+
+def _slice_margin(
+    facts: NodeFacts,
+    competing: Iterable[str],
+    pinning: Pinning | None,
+    use: Use,
+    *,
+    is_best_case: bool,
 ) -> float:
-    """Return the margin of the slice that is worst off, if kubelet and runtime are in two."""
-    weight_by_cgroup = {}
-    for entry in weights:
-        part = pods_part if entry.holds == ("pods",) else 1.0
-        weight_by_cgroup[entry.cgroup] = part * entry.weight
+    # Pinned services meet only a part of the pods' weight, because the kernel spreads a cgroup's
+    # weight over the cores that it uses.
+    part = pinning.cores / facts.node.cores if pinning else 1.0
 
-    margins = []
-    for entry in _service_weights(weights):
-        used_cores = sum(cores_by_role[role] for role in entry.holds)
-        if used_cores:
-            margins.append(cpu_margin(cores, weight_by_cgroup, [entry.cgroup], used_cores))
-    return min(margins)
+    weights = {}
+    for path in competing:
+        known = facts.weight_of(path)
+        helps_slice = is_within(use.cgroup, path)
+        weight = known.most if helps_slice == is_best_case else known.least
+        holds_only_pods = is_within(facts.pods, path) and not helps_slice
+        weights[path] = part * weight if holds_only_pods else weight
 
-
-def _service_weights(weights: Sequence[Weight]) -> list[Weight]:
-    return [entry for entry in weights if "pods" not in entry.holds]
+    used_cores = use.cores if is_best_case else use.cores_max
+    return cpu_margin(part * facts.cores, weights, [use.cgroup], used_cores)
 
 
-def _explain(facts: NodeFacts) -> str | None:
-    sentences = []
-    if facts.config.reserved_cores:
-        reserved = pluralize(facts.config.reserved_cores, "reserved core")
-        if facts.config.is_strict:
-            sentences.append(f"No pod runs on the {reserved}, so the weights do not count.")
-        else:
-            sentences.append(
-                f"Pods also run on the {reserved}. The margin is lower if kubelet and runtime "
-                "are pinned there, which the API does not show."
-            )
-    if facts.usage.runtime_cores is None:
-        sentences.append(
-            "The kubelet reports the runtime's use only with --runtime-cgroups, so the low end "
-            "counts all use outside the pods."
+def _use(facts: NodeFacts, path: str) -> Use:
+    most_cores = facts.most_use(path)
+    if most_cores is None:
+        raise NoMargin("The kubelet does not report the node's CPU use.", steps.REPORT_STEP)
+    return Use(cgroup=path, cores=facts.least_use(path), cores_max=most_cores)
+
+
+def _describe_weights(facts: NodeFacts, services: Sequence[str]) -> tuple[Weight, ...]:
+    paths_by_role = {"pods": [facts.pods], "kubelet": [facts.kubelet], "runtime": facts.runtimes}
+    named = [service for service in services if UNSEEN not in service]
+
+    weights = []
+    for path in sorted({path for service in named for path in facts.level_of(service)}):
+        roles = [
+            role
+            for role, places in paths_by_role.items()
+            if any(is_within(place, path) for place in places)
+        ]
+        known = facts.weight_of(path)
+        weights.append(
+            Weight(cgroup=path, holds=tuple(roles), weight=known.least, source=known.source)
         )
+    return tuple(weights)
+
+
+def _explain(facts: NodeFacts, figures: Figures, daemonsets: DaemonSetPods) -> str | None:
+    sentences = [daemonsets.problem.reason] if daemonsets.problem else []
+    if not facts.runtimes:
+        sentences.append(
+            "The kubelet does not show where the runtime runs, so the low end puts it into the "
+            "slice where it would fare worst."
+        )
+    if any(use.cgroup not in facts.used_cores for use in figures.uses):
+        sentences.append(
+            "The use of other services in a slice is not shown, so the low end counts all use "
+            "outside the pods."
+        )
+
+    if limited := steps.limited_cgroups(facts):
+        sentences.append(f"A CPU quota limits {join_with_and(limited)}.")
+
+    match facts.pinnings:
+        case [Pinning(cores, is_strict=True)]:
+            reserved = pluralize(cores, "reserved core")
+            sentences.append(f"No pod runs on the {reserved}, so the weights do not count.")
+        case [Pinning(cores)]:
+            sentences.append(f"The kubelet is pinned to {pluralize(cores, 'core')}, as are pods.")
+        case [_, Pinning(is_strict=True)]:
+            sentences.append(
+                "The high end applies if the cores that most pods cannot use are strictly "
+                "reserved, which only the kubelet's config shows."
+            )
+        case [_, Pinning(cores)]:
+            sentences.append(
+                f"Pods also run on the {pluralize(cores, 'reserved core')}. The margin is lower if "
+                "kubelet and runtime are pinned there, which the kubelet does not show."
+            )
     return " ".join(sentences) or None
 
 
-def _choose_step(facts: NodeFacts, weights: Sequence[Weight], status: Status) -> str:
-    if facts.config.is_strict:
-        return "Reserve more cores with reservedSystemCPUs, or run fewer pods."
-    if any(len(PurePosixPath(entry.cgroup).parents) > 1 for entry in weights):
-        return f"The fix needs the pods in a top-level cgroup of their own. {MORE_CORES_STEP}"
+def _describe_assumption(facts: NodeFacts, weights: Sequence[Weight]) -> str | None:
+    if any(entry.source == "equal_node" for entry in weights):
+        return "The cgroups are those of an equal node, and nobody has set a weight by hand."
 
-    pods_weight = next(entry.weight for entry in weights if "pods" in entry.holds)
-    default = DEFAULT_WEIGHT_BY_VERSION[facts.cgroups.version]
-    wanted = max(pods_weight // PODS_WEIGHT_DIVISOR, default)
-    too_light = [entry for entry in _service_weights(weights) if entry.weight < wanted]
-    if not too_light and status == "unknown":
-        return (
-            f"Measure the use of kubelet and runtime on the node. If it is high: {MORE_CORES_STEP}"
-        )
-    if not too_light:
-        return MORE_CORES_STEP
-
-    fixed_weights = [
-        entry.model_copy(update={"weight": wanted}) if entry in too_light else entry
-        for entry in weights
-    ]
-    step = _describe_fix(facts, [entry.cgroup for entry in too_light], wanted)
-    if _margin_range(facts, fixed_weights)[1] < LOW_MARGIN:
-        return f"{step}\nThat is not enough. {MORE_CORES_STEP}"
-    return step
-
-
-def _describe_fix(facts: NodeFacts, cgroups: Sequence[str], weight: int) -> str:
-    step = f"Raise the weight to {weight} with the DaemonSet in {DAEMONSET_FILE}"
-    if facts.cgroups.enforced_weights(facts.config).keys() & cgroups:
-        return f"{step}. The kubelet would overwrite a weight that is set by hand."
-    if not all(cgroup.endswith(".slice") for cgroup in cgroups):
-        return f"Raise the weight of {' and '.join(cgroups)} to {weight}."
-
-    setting = f"{PROPERTY_BY_VERSION[facts.cgroups.version]}={weight}"
-    commands = [
-        shlex.join(["sudo", "systemctl", "set-property", cgroup.removeprefix("/"), setting])
-        for cgroup in cgroups
-    ]
-    return "\n".join([f"{step}, or on each node:", *commands])
+    unread = [entry.cgroup for entry in weights if entry.source not in READ_SOURCES]
+    if not facts.runtimes:
+        unread.append("the runtime's slice")
+    if unread:
+        return f"Nobody has set the weight of {join_with_and(unread)} by hand."
+    return None

@@ -7,8 +7,9 @@ from pydantic import BaseModel
 Status = Literal["critical", "low", "unknown", "ok"]
 """The statuses are in the order in which the groups are shown."""
 
-WeightSource = Literal["cadvisor", "daemonset", "reservation", "default"]
-"""The first two are read from the cgroup's file, and the others are derived."""
+WeightSource = Literal["cadvisor", "daemonset", "equal_node", "reservation", "talos", "default"]
+READ_SOURCES: tuple[WeightSource, ...] = ("cadvisor", "daemonset")
+"""These weights come from the node's own files. The others hold unless somebody has set them."""
 
 LOW_EXIT_CODE = 1
 UNKNOWN_EXIT_CODE = 3
@@ -27,7 +28,8 @@ class Weight(BaseModel, frozen=True):
     """Holds a cgroup's `cpu.weight`, or its `cpu.shares` on cgroup v1.
 
     Attributes:
-        holds: which of "pods", "kubelet" and "runtime" are in the cgroup.
+        holds: which of "pods", "kubelet" and "runtime" are known to be in the cgroup. It is empty
+            for a cgroup in which the runtime may be.
     """
 
     cgroup: str
@@ -36,14 +38,21 @@ class Weight(BaseModel, frozen=True):
     source: WeightSource
 
 
+class Use(BaseModel, frozen=True):
+    """Holds the least and the most CPU that all services in a cgroup can have used together."""
+
+    cgroup: str
+    cores: float
+    cores_max: float
+
+
 class Figures(BaseModel, frozen=True):
     """Holds the margin of one node, and what it follows from.
 
     Attributes:
         cores: the node's cores, or its CPU cap if the node is a container.
-        reserved_cores: the whole cores that the kubelet's config sets aside, if any.
-        runtime_cores: the runtime's use. It is None if the kubelet does not report it.
-        runtime_cores_max: that use, or else all use outside the pods.
+        reserved_cores: the whole cores that are set aside for the services, if any.
+        uses: the use of each cgroup of `weights` that does not hold the pods.
         margin: the lowest margin that the node can have.
         margin_max: the highest one. It equals `margin` if everything is known.
     """
@@ -52,9 +61,7 @@ class Figures(BaseModel, frozen=True):
     cgroup_version: int
     weights: tuple[Weight, ...]
     reserved_cores: int | None
-    kubelet_cores: float
-    runtime_cores: float | None
-    runtime_cores_max: float
+    uses: tuple[Use, ...]
     margin: float
     margin_max: float
 
@@ -66,13 +73,15 @@ class NodeGroup(BaseModel, frozen=True):
         nodes: their names, with the lowest margin first.
         figures: those of the first node, if it could be read.
         reason: why the margin is unknown or a range, or what else decides it.
-        step: what to do, if anything.
+        assumption: what the margin takes for granted, if a weight was not read.
+        step: what to do, if anything. Each command in it has a line of its own.
     """
 
     status: Status
     nodes: tuple[str, ...]
     figures: Figures | None = None
     reason: str | None = None
+    assumption: str | None = None
     step: str | None = None
 
 
@@ -86,10 +95,15 @@ class Containers(BaseModel, frozen=True):
 
 
 class PodFindings(BaseModel, frozen=True):
-    """Holds the containers that make a burst or its consequences worse, the most frequent first."""
+    """Holds the containers that make a burst or its consequences worse, the most frequent first.
+
+    Attributes:
+        possible_consul_agents: containers of Consul's image whose command is not Consul itself.
+    """
 
     shippers_without_cpu_limit: tuple[Containers, ...]
     consul_agents_in_pods: tuple[Containers, ...]
+    possible_consul_agents: tuple[Containers, ...]
 
 
 class Survey(BaseModel, frozen=True):

@@ -1,37 +1,55 @@
-"""Sends the requests of `lab margin`, all of which are GETs, and collects the result.
+"""Asks a cluster about its nodes and pods, and collects the result of `lab margin`.
 
-Each kubelet is asked through the API server for its config, and twice for its CPU counters. Its
-metrics have megabytes, so a large cluster has them read on one node of each set of *equal* nodes,
-which have the same cores, software and config. If that node's weights were changed by hand, all of
-the set are read. A node that fails once is unknown, and is not asked again.
+A node that runs one of the DaemonSets is read from two of its reports. On any other node, the
+kubelet is asked through the API server for its config, and twice for its CPU counters. Its metrics
+have megabytes, so a large cluster has them read on one node of each set of *equal* nodes, which
+have the same cores, software, config and counters. If that node's weights were changed by hand, all
+of the set are read. A node that fails once is unknown, and is not asked again.
 """
 
-import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
-from contextlib import contextmanager
-from typing import Any, TypeVar
+from contextlib import closing, contextmanager, suppress
+from dataclasses import dataclass, field, replace
+from typing import TypeVar
+from urllib.parse import quote
 
-import urllib3
-
-from lab.adapters.kube import NODES, BadRequest, Forbidden, Kube, KubeTransport, Object
+from lab.adapters.kube import (
+    NAME_LABEL,
+    NAMESPACES,
+    NODES,
+    BadRequest,
+    Forbidden,
+    Kube,
+    KubeTransport,
+    NotFound,
+)
 from lab.core.clock import Clock
 from lab.core.errors import Refused, Unavailable
 from lab.core.formatting import pluralize
 from lab.core.progress import Progress
-from lab.margin.cgroups import Cgroups, parse_daemonset_log
-from lab.margin.judge import NodeFacts, judge_node, merge_groups
+from lab.margin import steps
+from lab.margin.api import MALFORMED, PacedTransport, list_objects, name_of
+from lab.margin.cgroups import Cgroups, parse_process_use_s
+from lab.margin.facts import NodeFacts
+from lab.margin.judge import judge_node, merge_groups
 from lab.margin.nodes import KubeletConfig, Node
-from lab.margin.pods import DAEMONSET_NAME, DAEMONSET_NAMESPACE, PodCensus
-from lab.margin.result import NodeGroup, NoMargin, Survey
-from lab.margin.usage import Counters, Usage
+from lab.margin.pods import (
+    DAEMONSET_NAMESPACE,
+    FIX_DAEMONSET,
+    REPORT_DAEMONSET,
+    DaemonSetPods,
+    PodCensus,
+    daemonset_pods_by_node,
+)
+from lab.margin.reports import Report
+from lab.margin.result import NodeGroup, NoMargin, PodFindings, Survey
+from lab.margin.usage import Counter, Counters, Usage
 
 T = TypeVar("T")
 
 WINDOW_S = 30.0
 """The use of CPU is measured for this long. A kubelet updates its counters every 10 to 20 s."""
-REQUESTS_PER_S = 100
-"""Chosen: 1,000 nodes then fit into the window. kube-scheduler's default burst is as high."""
 PARALLEL_REQUESTS = 32
 """Chosen: this keeps the rate up if an answer takes 0.3 s, or if some nodes do not answer."""
 PARALLEL_METRICS_REQUESTS = 6
@@ -40,195 +58,251 @@ UNSAMPLED_NODES_MAX = 100
 """Chosen: the metrics of this many nodes can all be read within the window."""
 SAMPLE_ROUNDS = 3
 """Chosen: if the node that stands for a set does not answer, two others are tried before all."""
-PAGE_ITEMS = 500
-"""kubectl lists in pages of this size too."""
-PAGE_TIMEOUT_S = 60.0
-"""The API server gives up on a list after this time."""
 
-ROLE_STEP = "Ask for the role in manifests/margin/role.yaml."
-RAW_REQUEST = "kubectl get --raw /api/v1/nodes/NAME/proxy/configz"
 UNFINISHED_PODS = {"fieldSelector": "status.phase!=Succeeded,status.phase!=Failed"}
+DAEMONSET_PODS = f"{NAMESPACES}/{DAEMONSET_NAMESPACE}/pods"
+DAEMONSET_SELECTOR = {"labelSelector": f"{NAME_LABEL} in ({FIX_DAEMONSET},{REPORT_DAEMONSET})"}
+
+RAW_REQUEST = "kubectl get --raw /api/v1/nodes/NAME/proxy/stats/summary"
+AUTOPILOT_AUTHORIZERS = ("GKE Warden", "GKEAutopilot")
+"""GKE Autopilot names itself like this when it denies a request (grafana/alloy#1808)."""
 
 
 def survey_cluster(
-    transport: KubeTransport, selector: str | None, clock: Clock, progress: Progress
+    transport: KubeTransport,
+    selector: str | None,
+    clock: Clock,
+    progress: Progress,
+    kubectl_options: str = "",
 ) -> Survey:
     """Read the margins of the nodes that match a label selector, and look at all pods.
+
+    The commands in the result get `kubectl_options`, which select the cluster.
 
     Raises:
         Refused: the user may not list the nodes, or there is none.
         Unavailable: the API server does not answer.
     """
-    kube = Kube(_PacedTransport(transport, clock))
-    nodes = _NodeReader(kube, progress)
-    nodes.list_nodes(selector)
+    background = ThreadPoolExecutor(1)
+    with closing(Kube(PacedTransport(transport, clock))) as kube:
+        nodes = _NodeReader(kube, clock, progress)
+        nodes.list_nodes(selector)
 
-    with ThreadPoolExecutor(1) as background:
-        census = PodCensus()
-        stopped = threading.Event()
-        pods_listing = background.submit(_count_pods, kube, census, stopped)
-        try:
-            first_counters = nodes.read_counters(clock)
-            configs = nodes.read_configs()
-            with progress.step("Listing the pods"):
-                pods_error = pods_listing.result()
-        finally:
-            stopped.set()
+        pods_listing = background.submit(_count_pods, kube)
+        background.shutdown(wait=False)
+        groups = nodes.judge()
+        with progress.step("Listing the pods"):
+            findings, pods_error = pods_listing.result()
 
-    weights_by_daemonset = nodes.read_daemonset_logs(census.daemonset_pod_by_node)
-    cgroups = nodes.read_cgroups(configs, weights_by_daemonset)
-    usages = nodes.read_usages(first_counters, clock)
-
-    judged = []
-    for name, node in list(nodes.readable.items()):
-        by_daemonset = weights_by_daemonset.get(name, {})
-        facts = NodeFacts(name, node, configs[name], cgroups[name], by_daemonset, usages[name])
-        with nodes.unknown_on_failure(name):
-            judged.append(judge_node(facts))
-
-    return Survey(
-        groups=merge_groups([*judged, *nodes.unknown]),
-        pods=None if pods_error else census.findings(),
-        pods_error=pods_error,
-    )
+    for number, group in enumerate(groups):
+        step = group.step and steps.with_context(group.step, kubectl_options)
+        groups[number] = group.model_copy(update={"step": step})
+    return Survey(groups=merge_groups(groups), pods=findings, pods_error=pods_error)
 
 
-def _count_pods(kube: Kube, census: PodCensus, stopped: threading.Event) -> str | None:
-    """Add all pods to the census. Return why that failed, if it did."""
+def _count_pods(kube: Kube) -> tuple[PodFindings | None, str | None]:
+    """Return what the pods have, or else why that is unknown."""
+    census = PodCensus()
     try:
-        for pod in _list_in_pages(kube, "/api/v1/pods", UNFINISHED_PODS):
-            if stopped.is_set():
-                break
+        for pod in list_objects(kube, "/api/v1/pods", UNFINISHED_PODS):
             census.add(pod)
+        return census.findings(), None
     except Forbidden:
-        return f"You may not list the pods of all namespaces. {ROLE_STEP}"
+        return None, f"You may not list the pods of all namespaces. {steps.ROLE_STEP}"
     except Unavailable as error:
-        return f"The pods could not be listed: {error.cause}"
-    return None
+        cause = _one_line(error.cause)
+        return None, f"The pods could not be listed: {cause}. Run this command again."
+    except MALFORMED as error:
+        return None, f"A pod has an unexpected form: {_describe_error(error)}"
 
 
-def _list_in_pages(kube: Kube, path: str, query: Mapping[str, str]) -> Iterator[Object]:
-    page_query = {**query, "limit": str(PAGE_ITEMS)}
-    while True:
-        page = kube.get(path, page_query, timeout_s=PAGE_TIMEOUT_S)
-        yield from page["items"]
+@dataclass(slots=True)
+class _Readings:
+    """Holds what has been read at the start of each node's window, by the node's name."""
 
-        next_page = page["metadata"].get("continue")
-        if not next_page:
-            return
-        page_query["continue"] = next_page
+    reports: dict[str, Report] = field(default_factory=dict)
+    counters: dict[str, Counters] = field(default_factory=dict)
+    read_at_s: dict[str, float] = field(default_factory=dict)
+    configs: dict[str, KubeletConfig] = field(default_factory=dict)
+    cgroups: dict[str, Cgroups] = field(default_factory=dict)
 
 
 class _NodeReader:
-    """Asks the kubelets in parallel, and moves a node that fails from `readable` to `unknown`."""
+    """Reads the nodes in parallel, and moves a node that fails from `_readable` to `_unknown`."""
 
-    def __init__(self, kube: Kube, progress: Progress) -> None:
+    def __init__(self, kube: Kube, clock: Clock, progress: Progress) -> None:
         self._kube = kube
+        self._clock = clock
         self._progress = progress
-        self.readable: dict[str, Node] = {}
-        self.unknown: list[NodeGroup] = []
+        self._readable: dict[str, Node] = {}
+        self._unknown: list[NodeGroup] = []
+        self._daemonsets: dict[str, DaemonSetPods] = {}
+        self._first = _Readings()
 
     def list_nodes(self, selector: str | None) -> None:
         query = {"labelSelector": selector} if selector else {}
         try:
             with self._progress.step("Listing the nodes"):
-                for item in _list_in_pages(self._kube, NODES, query):
-                    name = item["metadata"]["name"]
-                    with self.unknown_on_failure(name):
-                        self.readable[name] = Node.parse(item)
+                for item in list_objects(self._kube, NODES, query):
+                    name = name_of(item)
+                    if not name:
+                        self._mark_unknown("?", "The node has no name.", "Run this command again.")
+                        continue
+                    with self._unknown_on_failure(name):
+                        self._readable[name] = Node.parse(item)
         except Forbidden as error:
-            raise Refused("list the nodes", error.cause, ROLE_STEP) from error
+            raise Refused("list the nodes", error.cause, steps.ROLE_STEP) from error
         except BadRequest as error:
             raise Refused("list the nodes", error.cause, "correct --selector") from error
+        except Unavailable as error:
+            advice = error.next_step or "run this command again"
+            raise Unavailable("list the nodes", error.cause, advice) from error
 
-        if not self.readable and not self.unknown:
+        if not self._readable and not self._unknown:
             cause = f"no node matches {selector}" if selector else "the cluster has no nodes"
             raise Refused("measure a margin", cause, "kubectl get nodes --show-labels")
 
-    def read_counters(self, clock: Clock) -> dict[str, tuple[float, Counters]]:
-        """Return the counters of each node, with the time at which they arrived."""
+    def judge(self) -> list[NodeGroup]:
+        """Return a group for each listed node."""
+        self._find_daemonsets()
+        self._for_each(self._readable, self._start_window, "Reading the CPU counters")
 
-        def read(name: str) -> tuple[float, Counters]:
-            counters = self._get_counters(name)
-            return clock.now_s(), counters
+        unreported = [name for name in self._readable if name not in self._first.reports]
+        if unreported:
+            title = "Reading the kubelets' configs"
+            self._first.configs = self._for_each(unreported, self._get_config, title)
+            configured = [name for name in unreported if name in self._first.configs]
+            self._first.cgroups = self._read_cgroups(configured)
 
-        return self._for_each(self.readable, read, "Reading the CPU counters")
+        title = f"Measuring the CPU use for {WINDOW_S:g} s"
+        judged = self._for_each(self._names_when_due(), self._end_window, title)
+        return [*judged.values(), *self._unknown]
 
-    def read_configs(self) -> dict[str, KubeletConfig]:
-        def read(name: str) -> KubeletConfig:
-            configz = self._kube.get(f"{NODES}/{name}/proxy/configz")
-            return KubeletConfig.parse(configz, self.readable[name].cores)
+    def _find_daemonsets(self) -> None:
+        # Without this list, the kubelets are asked. The census reports why pods cannot be listed.
+        with self._progress.step("Listing the pods that report"), suppress(Unavailable, *MALFORMED):
+            pods = list_objects(self._kube, DAEMONSET_PODS, DAEMONSET_SELECTOR)
+            self._daemonsets = daemonset_pods_by_node(pods)
 
-        return self._for_each(self.readable, read, "Reading the kubelets' configs")
+    def _start_window(self, name: str) -> None:
+        """Read a node's first report, or else its kubelet's counters."""
+        if name in self._daemonsets:
+            try:
+                self._first.reports[name] = self._get_report(name)
+            except NoMargin as problem:
+                self._daemonsets[name].problem = problem
 
-    def read_daemonset_logs(self, pod_by_node: Mapping[str, str]) -> dict[str, dict[str, int]]:
-        """Return the weights that the DaemonSet has last read on each node that runs it."""
+        if name not in self._first.reports:
+            self._first.counters[name] = self._get_counters(name)
+        self._first.read_at_s[name] = self._clock.now_s()
 
-        def read(name: str) -> dict[str, int]:
-            # The kubelet serves the log too, so this needs no permission for `pods/log`.
-            container = f"{DAEMONSET_NAMESPACE}/{pod_by_node[name]}/{DAEMONSET_NAME}"
-            log = self._kube.text(f"{NODES}/{name}/proxy/containerLogs/{container}?tailLines=1")
-            return parse_daemonset_log(log)
+    def _names_when_due(self) -> Iterator[str]:
+        # This thread waits, and not the pool's, because only this one gets Ctrl-C.
+        read_at_s = self._first.read_at_s
+        for name in sorted(self._readable, key=read_at_s.__getitem__):
+            self._clock.sleep(read_at_s[name] + WINDOW_S - self._clock.now_s())
+            yield name
 
-        names = [name for name in self.readable if name in pod_by_node]
-        return self._for_each(names, read, "Reading the DaemonSet's weights")
+    def _end_window(self, name: str) -> NodeGroup:
+        if name in self._first.reports:
+            facts = self._facts_from_reports(name)
+        else:
+            usage = Usage.between(self._first.counters[name], self._get_counters(name))
+            config = self._first.configs[name]
+            facts = self._first.cgroups[name].facts(self._readable[name], config, usage)
+        return judge_node(name, facts, self._daemonsets.get(name, DaemonSetPods()))
 
-    def read_cgroups(
-        self, configs: Mapping[str, KubeletConfig], by_daemonset: Mapping[str, Mapping[str, int]]
-    ) -> dict[str, Cgroups]:
+    def _facts_from_reports(self, name: str) -> NodeFacts:
+        report = self._get_report(name)
+
+        config = None
+        if report.needs_config:
+            with suppress(Unavailable, NoMargin):  # The smaller role gets a range.
+                config = self._get_config(name)
+        return report.facts(self._first.reports[name], self._readable[name], config)
+
+    def _read_cgroups(self, names: list[str]) -> dict[str, Cgroups]:
         """Return the cgroups of each node, which in a large cluster are those of an equal one."""
+        if len(names) <= UNSAMPLED_NODES_MAX:
+            return self._get_all_cgroups(names, "Reading cgroups")
 
-        def read(name: str) -> Cgroups:
-            cadvisor = self._kube.text(f"{NODES}/{name}/proxy/metrics/cadvisor")
-            metrics = self._kube.text(f"{NODES}/{name}/proxy/metrics")
-            return Cgroups.parse(cadvisor, metrics, configs[name])
-
-        if len(self.readable) <= UNSAMPLED_NODES_MAX:
-            return self._for_each(self.readable, read, "Reading cgroups", PARALLEL_METRICS_REQUESTS)
-
+        configs = self._first.configs
         names_by_kind: dict[object, list[str]] = {}
-        for name, node in self.readable.items():
-            kind = (node, configs[name], frozenset(by_daemonset.get(name, {}).items()))
+        for name in names:
+            services = self._first.counters[name].services
+            counters = (frozenset(services), len(set(services.values())))
+            kind = (self._readable[name], configs[name], counters)
             names_by_kind.setdefault(kind, []).append(name)
 
         cgroups: dict[str, Cgroups] = {}
         unread_sets = list(names_by_kind.values())
         for _ in range(SAMPLE_ROUNDS):
-            samples = [names[0] for names in unread_sets]
-            cgroups |= self._for_each(samples, read, "Reading cgroups", PARALLEL_METRICS_REQUESTS)
+            if not unread_sets:
+                break
+            cgroups |= self._get_all_cgroups([each[0] for each in unread_sets], "Reading cgroups")
 
             unsettled_sets = []
-            for sample, *others in unread_sets:
+            for sample, *others in (each for each in unread_sets if len(each) > 1):
                 found = cgroups.get(sample)
-                if found is None and others:
+                if found is None:
                     unsettled_sets.append(others)
-                elif found and found.is_as_configured(
-                    configs[sample], by_daemonset.get(sample, {})
-                ):
-                    cgroups |= dict.fromkeys(others, found)
+                elif found.is_as_configured(configs[sample]):
+                    cgroups |= dict.fromkeys([sample, *others], found.for_equal_nodes())
             unread_sets = unsettled_sets
 
-        remaining = [name for name in self.readable if name not in cgroups]
+        remaining = [name for name in names if name in self._readable and name not in cgroups]
         title = "Reading the cgroups of each node that may differ"
-        return cgroups | self._for_each(remaining, read, title, PARALLEL_METRICS_REQUESTS)
+        return cgroups | self._get_all_cgroups(remaining, title)
 
-    def read_usages(
-        self, first: Mapping[str, tuple[float, Counters]], clock: Clock
-    ) -> dict[str, Usage]:
-        """Read each node's counters again when its window is over."""
+    def _get_all_cgroups(self, names: list[str], title: str) -> dict[str, Cgroups]:
+        def read(name: str) -> Cgroups:
+            cadvisor = self._kube.text(_kubelet_path(name, "metrics/cadvisor"))
+            metrics = self._kube.text(_kubelet_path(name, "metrics"))
+            config, counters = self._first.configs[name], self._first.counters[name]
+            return Cgroups.parse(cadvisor, metrics, config, counters)
 
-        def names_when_due() -> Iterator[str]:
-            # This thread waits, and not the pool's, because only this one gets Ctrl-C.
-            for name in sorted(self.readable, key=lambda name: first[name][0]):
-                read_at_s, _ = first[name]
-                clock.sleep(read_at_s + WINDOW_S - clock.now_s())
-                yield name
+        return self._for_each(names, read, title, PARALLEL_METRICS_REQUESTS) if names else {}
 
-        def read(name: str) -> Usage:
-            _, counters = first[name]
-            return Usage.between(counters, self._get_counters(name))
+    def _get_report(self, name: str) -> Report:
+        """Return the latest report of a node's DaemonSets, or raise `NoMargin`."""
+        problem = NoMargin("The DaemonSet's pod does not run on the node.", steps.LOG_STEP)
+        for pod in self._daemonsets[name].running:
+            try:
+                log = self._kube.text(f"{DAEMONSET_PODS}/{quote(pod, safe='')}/log?tailLines=1")
+                return Report.parse(log)
+            except NoMargin as error:
+                problem = error
+            except Forbidden:
+                reason = "You may not get pods/log, so the DaemonSet's report was not read."
+                problem = NoMargin(reason, steps.REPORT_ROLE_STEP)
+            except Unavailable as error:
+                cause = _one_line(error.cause.replace(pod, "POD"))
+                problem = NoMargin(f"The DaemonSet's log is unavailable: {cause}.", steps.LOG_STEP)
+            except MALFORMED:
+                problem = NoMargin("The DaemonSet's report is damaged.", steps.UPDATE_STEP)
+        raise problem
 
-        return self._for_each(names_when_due(), read, f"Measuring the CPU use for {WINDOW_S:g} s")
+    def _get_counters(self, name: str) -> Counters:
+        query = {"only_cpu_and_memory": "true"}
+        counters = Counters.parse(self._kube.get(_kubelet_path(name, "stats/summary"), query))
+        if "kubelet" in counters.services:
+            return counters
+
+        # A kubelet that may not lower its OOM score leaves its own cgroup out of the summary.
+        used_s = parse_process_use_s(self._kube.text(_kubelet_path(name, "metrics")))
+        return replace(counters, kubelet_process=Counter(self._clock.now_s(), used_s))
+
+    def _get_config(self, name: str) -> KubeletConfig:
+        try:
+            configz = self._kube.get(_kubelet_path(name, "configz"))
+        except NotFound as error:
+            reason = (
+                "The kubelet does not serve its config, as with enableDebuggingHandlers: false. "
+                "That setting also hides the logs of the DaemonSet that reports."
+            )
+            step = "Set enableDebuggingHandlers: true in the kubelet's config on one such node."
+            raise NoMargin(reason, step) from error
+        return KubeletConfig.parse(configz, self._readable[name].cores)
 
     def _for_each(
         self,
@@ -246,57 +320,61 @@ class _NodeReader:
                 total = pluralize(len(name_by_future), "node")
                 for done, future in enumerate(as_completed(name_by_future), start=1):
                     name = name_by_future[future]
-                    with self.unknown_on_failure(name):
+                    with self._unknown_on_failure(name):
                         results[name] = future.result()
                     step.set_detail(f"{done:,} of {total}")
         finally:
             pool.shutdown(wait=False, cancel_futures=True)  # Ctrl-C must not wait for the queue.
         return results
 
-    def _get_counters(self, name: str) -> Counters:
-        path = f"{NODES}/{name}/proxy/stats/summary"
-        return Counters.parse(self._kube.get(path, {"only_cpu_and_memory": "true"}))
-
     @contextmanager
-    def unknown_on_failure(self, name: str) -> Iterator[None]:
+    def _unknown_on_failure(self, name: str) -> Iterator[None]:
         """Make a node unknown if the block fails on it."""
         try:
             yield
         except NoMargin as error:
             self._mark_unknown(name, error.reason, error.step)
-        except Forbidden:
-            self._mark_unknown(name, "You may not get nodes/proxy.", ROLE_STEP)
+        except Forbidden as error:
+            denial = _explain_denial(_one_line(error.cause.replace(f'"{name}"', '"NAME"')))
+            self._mark_unknown(name, denial.reason, denial.step)
         except Unavailable as error:
-            reason = f"The kubelet did not answer: {' '.join(error.cause.split())}"
-            self._mark_unknown(name, reason, f"Try again, or ask it yourself: {RAW_REQUEST}")
-        except (LookupError, TypeError, ValueError, AttributeError, ArithmeticError) as error:
-            reason = f"The node's answer has an unexpected form: {type(error).__name__}: {error}"
-            self._mark_unknown(name, reason, f"Check that it is a kubelet: {RAW_REQUEST}")
+            reason = f"The kubelet did not answer: {_one_line(error.cause)}"
+            self._mark_unknown(name, reason, f"Try again, or ask it yourself:\n{RAW_REQUEST}")
+        except MALFORMED as error:
+            reason = f"The node's answer has an unexpected form: {_describe_error(error)}"
+            self._mark_unknown(name, reason, f"Check that it is a kubelet:\n{RAW_REQUEST}")
 
     def _mark_unknown(self, name: str, reason: str, step: str) -> None:
-        self.readable.pop(name, None)
-        self.unknown.append(NodeGroup(status="unknown", nodes=(name,), reason=reason, step=step))
+        # Where a DaemonSet is applied, its report is the way to a margin.
+        daemonsets = self._daemonsets.get(name)
+        if daemonsets and daemonsets.problem:
+            reason, step = f"{daemonsets.problem.reason} {reason}", daemonsets.problem.step
+
+        self._readable.pop(name, None)
+        self._unknown.append(NodeGroup(status="unknown", nodes=(name,), reason=reason, step=step))
 
 
-class _PacedTransport:
-    """Spaces the requests of all threads evenly, and asks for compressed answers."""
+def _explain_denial(message: str) -> NoMargin:
+    if any(authorizer in message for authorizer in AUTOPILOT_AUTHORIZERS):
+        reason = (
+            "GKE Autopilot denies nodes/proxy to every role, and hostPID to the DaemonSet that "
+            f"reports. The server says: {message}"
+        )
+        step = "Google manages these nodes, so no weight can be set. Limit your shippers' CPU."
+        return NoMargin(reason, step)
 
-    def __init__(self, transport: KubeTransport, clock: Clock) -> None:
-        self._transport = transport
-        self._clock = clock
-        self._lock = threading.Lock()
-        self._next_turn_s = clock.now_s()
+    reason = f"You may not get nodes/proxy. The server says: {message}"
+    return NoMargin(reason, f"{steps.ROLE_STEP} The reports need less. {steps.REPORT_STEP}")
 
-    def request(self, method: str, target: str, **options: Any) -> urllib3.BaseHTTPResponse:
-        with self._lock:
-            turn_s = max(self._next_turn_s, self._clock.now_s())
-            self._next_turn_s = turn_s + 1 / REQUESTS_PER_S
-        self._clock.sleep(turn_s - self._clock.now_s())
 
-        # A kubelet refuses to send a log to a client that accepts only JSON.
-        accepted = {"Accept": "application/json, */*", "Accept-Encoding": "gzip"}
-        options["headers"] = {**options["headers"], **accepted}
-        return self._transport.request(method, target, **options)
+def _kubelet_path(node: str, endpoint: str) -> str:
+    return f"{NODES}/{quote(node, safe='')}/proxy/{endpoint}"
 
-    def close(self) -> None:
-        self._transport.close()
+
+def _describe_error(error: Exception) -> str:
+    return _one_line(f"{type(error).__name__}: {error}")
+
+
+def _one_line(text: str) -> str:
+    """Return a server's words on one line, without characters that UTF-8 cannot hold."""
+    return " ".join(text.encode(errors="replace").decode().split())

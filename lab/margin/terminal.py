@@ -1,11 +1,13 @@
 """Writes the result of `lab margin` as paragraphs for the terminal."""
 
 import math
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 
+from lab.core.errors import Command
 from lab.core.formatting import join_with_and, pluralize
 from lab.core.margin import LOW_MARGIN
-from lab.margin.result import Containers, Figures, NodeGroup, PodFindings, Survey
+from lab.margin.result import Containers, Figures, NodeGroup, PodFindings, Survey, Use
+from lab.margin.steps import COMMAND_LINE
 
 NAMES_MAX = 3
 WORKLOADS_MAX = 10
@@ -13,8 +15,10 @@ WORKLOADS_MAX = 10
 TEXT_BY_SOURCE = {
     "cadvisor": "read from cAdvisor",
     "daemonset": "read by the DaemonSet",
+    "equal_node": "read on an equal node",
     "reservation": "derived from the enforced reservation",
-    "default": "derived: systemd's default",
+    "talos": "derived: Talos' own setting",
+    "default": "derived: the default",
 }
 
 
@@ -32,7 +36,7 @@ def describe_survey(survey: Survey) -> Iterator[str]:
 
     yield ""
     yield _conclude(survey)
-    yield "docs/cascade/your-platform.md explains the margin and the steps."
+    yield "docs/cascade/margin.md explains the margin and the steps."
 
 
 def _describe_group(group: NodeGroup) -> Iterator[str]:
@@ -44,33 +48,48 @@ def _describe_group(group: NodeGroup) -> Iterator[str]:
     rows = list(_figure_rows(group.figures, group.nodes[0])) if group.figures else []
     if group.reason:
         rows.append(("reason", group.reason))
+    if group.assumption:
+        rows.append(("assumes", group.assumption))
     if group.step:
         first_line, *further_lines = group.step.splitlines()
         rows += [("step", first_line), *(("", line) for line in further_lines)]
 
     for label, text in rows:
-        yield f"  {label:<9}{text}"
+        if COMMAND_LINE.match(text):
+            yield f"  {label:<11}" + Command(text)
+        else:
+            yield f"  {label:<9}{text}"
 
 
 def _figure_rows(figures: Figures, worst_node: str) -> Iterator[tuple[str, str]]:
-    margins = dict.fromkeys(map(_format_margin, (figures.margin, figures.margin_max)))
-    yield "margin", f"{' to '.join(margins)} on {worst_node}"
+    yield "margin", f"{_format_range(figures.margin, figures.margin_max)} on {worst_node}"
     yield "cores", f"{figures.cores:g}, with cgroup v{figures.cgroup_version}"
 
     for number, entry in enumerate(figures.weights):
-        cgroup = f"{entry.cgroup} ({', '.join(entry.holds)})"
+        cgroup = f"{entry.cgroup} ({', '.join(entry.holds) or 'perhaps the runtime'})"
         label = "" if number else "weights"
         yield label, f"{entry.weight} for {cgroup}, {TEXT_BY_SOURCE[entry.source]}"
 
-    at_most = "at most " if figures.runtime_cores is None else ""
-    runtime = f"{at_most}{figures.runtime_cores_max:.3f}"
-    yield "use", f"{figures.kubelet_cores:.3f} cores by the kubelet, {runtime} by the runtime"
+    for number, use in enumerate(figures.uses):
+        yield "" if number else "use", f"{_format_use(use)} cores in {use.cgroup}"
 
 
-def _format_margin(margin: float) -> str:
-    """Round down, so that a margin just below a threshold does not look as if it met it."""
-    decimals = 2 if margin < 1 else 1
-    return f"{math.floor(margin * 10**decimals) / 10**decimals:.{decimals}f}"
+def _format_range(low: float, high: float) -> str:
+    """Round outwards, so that the printed range contains the computed one."""
+    if math.isclose(low, high):
+        # A margin just below a threshold must not look as if it met it.
+        return _format_margin(low, math.floor)
+    return f"{_format_margin(low, math.floor)} to {_format_margin(high, math.ceil)}"
+
+
+def _format_margin(margin: float, to_whole: Callable[[float], int]) -> str:
+    """Give more digits below the threshold, where the ends of a range decide the status."""
+    decimals = 2 if margin < LOW_MARGIN else 1
+    return f"{to_whole(margin * 10**decimals) / 10**decimals:.{decimals}f}"
+
+
+def _format_use(use: Use) -> str:
+    return " to ".join(dict.fromkeys(f"{cores:.3f}" for cores in (use.cores, use.cores_max)))
 
 
 def _describe_pods(pods: PodFindings) -> Iterator[str]:
@@ -82,10 +101,14 @@ def _describe_pods(pods: PodFindings) -> Iterator[str]:
 
     if agents := pods.consul_agents_in_pods:
         count = pluralize(sum(entry.pods for entry in agents), "Consul agent")
-        yield f"The pods hold {count}, and each pod that moves changes the gossip pool:"
+        yield f"The pods hold at least {count}, and each pod that moves changes the gossip pool:"
         yield from _list_containers(agents)
     else:
-        yield "No Consul agent runs inside a pod."
+        yield "No sidecar's command starts a Consul agent, but a script in an image could."
+
+    if possible_agents := pods.possible_consul_agents:
+        yield "These sidecars have Consul's image and a script, which may start an agent:"
+        yield from _list_containers(possible_agents)
 
 
 def _list_containers(entries: Sequence[Containers]) -> Iterator[str]:

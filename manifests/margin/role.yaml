@@ -1,4 +1,5 @@
-# `lab margin` needs these permissions and no others. Bind the role with a ClusterRoleBinding.
+# With these permissions, `lab margin` can ask the kubelets, and so needs no DaemonSet. Bind the role
+# with a ClusterRoleBinding. Where every node runs a DaemonSet, report-role.yaml is enough.
 #
 # `get` on nodes/proxy is not read-only: it opens the whole API of every kubelet, which can also
 # run commands in any container. Grant it only to those who may have root on the nodes.
@@ -11,5 +12,5 @@ rules:
     resources: [nodes, pods]
     verbs: [list]
   - apiGroups: [""]
-    resources: [nodes/proxy]
+    resources: [nodes/proxy, pods/log]
     verbs: [get]

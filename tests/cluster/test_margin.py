@@ -133,11 +133,33 @@ def test_the_audit_log_has_only_get_and_list(cluster):
         requests[event["verb"], target["resource"], target.get("subresource")] += 1
 
     print(f"The audit log has these requests: {requests}")  # noqa: T201
-    assert set(requests) == {
+    assert set(requests) - {("get", "pods", "log")} == {
         ("list", "nodes", None),
         ("list", "pods", None),
         ("get", "nodes", "proxy"),
     }
+
+
+def test_a_hidden_weight_that_was_raised_is_shown_by_the_step_that_is_printed(cluster):
+    node = WORKERS[0]
+    heaviest = 10_000 if cluster.is_v2() else 262_144
+    cluster.on_node(node, set_weight(cluster, "--runtime kubepods.slice", heaviest))
+    cluster.cap(node, 0.5, core=0)
+    try:
+        before = cluster.margin(cluster.kubeconfig)[node]
+        assert before["status"] in ("low", "critical")
+
+        cluster.type_step(before, "systemctl", node)
+        unseen = cluster.margin(cluster.kubeconfig)[node]
+        assert unseen["step"].startswith("If you have raised the weight already")
+
+        cluster.type_step(unseen, "--kustomize")
+        after = cluster.margin(cluster.reports_kubeconfig)[node]
+        assert_weights_equal_the_files(cluster, after, node, "daemonset")
+        assert after["status"] == "ok"
+    finally:
+        cluster.delete_reports()
+        cluster.on_node(node, set_weight(cluster, "system.slice", ""))
 
 
 def make_starvable(cluster, cap_cores_by_node):
@@ -194,8 +216,7 @@ def test_a_burst_takes_down_a_node_with_a_low_margin_unless_it_has_the_fix(clust
     lost = []
     for turn in range(len(WORKERS)):  # Each node runs without a fix, and with each form of it.
         _, by_hand, by_daemonset = WORKERS[turn:] + WORKERS[:turn]
-        typed_line = groups[by_hand]["step"].splitlines()[1]
-        cluster.on_node(by_hand, typed_line.removeprefix("sudo "))
+        cluster.type_step(groups[by_hand], "systemctl", by_hand)
         with daemonset(cluster, by_daemonset):
             wait_for(partial(have_equal_weights, cluster, by_hand, by_daemonset), 30)
             lost.append(nodes_lost_in_a_burst(cluster))

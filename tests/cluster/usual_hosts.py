@@ -1,9 +1,12 @@
-"""Provides a small kind cluster apart from the lab, whose nodes are laid out like usual hosts.
+"""Provides small kind clusters apart from the lab, for the tests of `lab margin`.
 
-Kubelet and runtime are in system.slice, and the pods in kubepods.slice. The timers are the lab's.
+In `usual_hosts`, kubelet and runtime are in system.slice, and the pods in kubepods.slice. The timers
+are the lab's. `plain_kind` has one node with kind's own cgroups.
 """
 
+import copy
 import json
+import shlex
 import subprocess
 from contextlib import contextmanager
 from pathlib import Path
@@ -22,9 +25,11 @@ from tests.cluster.command import LAB, docker, wait_for
 
 NAME = "usual-hosts"
 WORKERS = (f"{NAME}-worker", f"{NAME}-worker2", f"{NAME}-worker3")
+CONTROL_PLANE = f"{NAME}-control-plane"
 SHELL_IMAGE = image_of_part("consul").tag
 """This image has busybox, like the DaemonSet's own, and needs no registry."""
 MANIFESTS = project() / "manifests" / "margin"
+FIX = yaml.safe_load((MANIFESTS / "kubelet-weight.yaml").read_text())
 USER = "system:serviceaccount:default:margin"
 AUDIT_LOG = "/var/log/audit/audit.log"
 PERIOD_US = 500_000
@@ -63,11 +68,13 @@ API_SERVER = {
 class UsualHosts:
     """Drives the cluster. Each node sees `shared` as /shared."""
 
-    def __init__(self, folder: Path):
+    def __init__(self, folder: Path, nodes=WORKERS):
         self.folder = folder
+        self.nodes = nodes
         self.shared = folder / "shared"
         self.kubeconfig = folder / "admin.kubeconfig"
         self.limited_kubeconfig = folder / "margin.kubeconfig"
+        self.reports_kubeconfig = folder / "reports.kubeconfig"
 
     def kubectl(self, *words):
         return shell.run([kubectl(), "--kubeconfig", str(self.kubeconfig), *words], timeout_s=180)
@@ -81,12 +88,11 @@ class UsualHosts:
         return docker("exec", node, "sh", "-ec", script)
 
     def is_v2(self):
-        return "cgroup.controllers" in self.on_node(WORKERS[0], "ls /sys/fs/cgroup")
+        return "cgroup.controllers" in self.on_node(self.nodes[0], "ls /sys/fs/cgroup")
 
-    def weights(self, node):
+    def weights(self, node, cgroups=("/kubepods.slice", "/system.slice")):
         """Read the weights from the cgroups' files."""
         file = "/sys/fs/cgroup{}/cpu.weight" if self.is_v2() else "/sys/fs/cgroup/cpu{}/cpu.shares"
-        cgroups = ("/kubepods.slice", "/system.slice")
         values = self.on_node(node, "cat " + " ".join(map(file.format, cgroups))).split()
         return dict(zip(cgroups, map(int, values), strict=True))
 
@@ -107,14 +113,14 @@ class UsualHosts:
             if condition["type"] == "Ready" and condition["status"] != "True"
         }
 
-    def margin(self):
-        """Run `lab margin` with the manual's role. Return the group of each worker."""
-        wait_for(lambda: all(map(self.reports_its_use, WORKERS)))
+    def margin(self, kubeconfig=None):
+        """Run `lab margin`, by default with the role of role.yaml. Return each node's group."""
+        wait_for(lambda: all(map(self.reports_its_use, self.nodes)))
         argv = [
             *LAB,
             "margin",
             "--kubeconfig",
-            str(self.limited_kubeconfig),
+            str(kubeconfig or self.limited_kubeconfig),
             "--context",
             f"kind-{NAME}",
             "--json",
@@ -125,7 +131,10 @@ class UsualHosts:
         print(f"lab margin exited with {ran.returncode}: {ran.stdout}")  # noqa: T201
         assert survey["pods_error"] is None
         return {
-            node: group for group in survey["groups"] for node in group["nodes"] if node in WORKERS
+            node: group
+            for group in survey["groups"]
+            for node in group["nodes"]
+            if node in self.nodes
         }
 
     def reports_its_use(self, node):
@@ -134,22 +143,33 @@ class UsualHosts:
             summary = self.kubectl("get", "--raw", f"/api/v1/nodes/{node}/proxy/stats/summary")
         except LabError:
             return False
-        return '"kubelet"' in summary and '"runtime"' in summary
+        return '"pods"' in summary and (self.nodes != WORKERS or '"runtime"' in summary)
+
+    def type_step(self, group, words, node=""):
+        """Run the lines of a step that have these words, as a user would. Wait for a DaemonSet."""
+        lines = [line for line in group["step"].splitlines() if words in line]
+        assert lines, group["step"]
+        for line in lines:
+            print(f"$ {line}")  # noqa: T201
+            program, *arguments = shlex.split(line.replace("NAME", node))
+            output = shell.run(
+                [kubectl() if program == "kubectl" else program, *arguments], timeout_s=180
+            )
+            if output.startswith("daemonset"):
+                self.await_rollout(output.split()[0])
+
+    def await_rollout(self, daemonset):
+        self.kubectl("rollout", "status", "--namespace=kube-system", daemonset, "--timeout=120s")
 
     def apply_daemonset(self, node):
-        """Apply the manifest to one node. Only its image and its selector are changed."""
-        daemonset = yaml.safe_load((MANIFESTS / "kubelet-weight.yaml").read_text())
-        pod = daemonset["spec"]["template"]["spec"]
-        pod["containers"][0]["image"] = SHELL_IMAGE
-        pod["nodeSelector"]["kubernetes.io/hostname"] = node
+        """Apply the fix to one node. Only its selector is changed."""
+        daemonset = copy.deepcopy(FIX)
+        daemonset["spec"]["template"]["spec"]["nodeSelector"]["kubernetes.io/hostname"] = node
         self.apply(daemonset)
-        self.kubectl(
-            "rollout",
-            "status",
-            "--namespace=kube-system",
-            "daemonset/kubelet-weight",
-            "--timeout=120s",
-        )
+        self.await_rollout("daemonset/kubelet-weight")
+
+    def delete_reports(self):
+        self.kubectl("delete", "--ignore-not-found", "--cascade=foreground", "-k", str(MANIFESTS))
 
     def delete_daemonset(self):
         self.kubectl(
@@ -161,9 +181,38 @@ class UsualHosts:
         )
 
 
-@contextmanager
 def usual_hosts(folder):
     cluster = UsualHosts(folder)
+    return _running(cluster, _write_config(cluster))
+
+
+def plain_kind(folder):
+    """Only the network differs from kind's defaults, because the lab's image has no CNI daemon."""
+    cni = folder / "cni.json"
+    cni.write_text(network.cni_config("10.244.0.0/24"))
+    lab_config = main_config().document
+    node = {
+        "role": "control-plane",
+        "image": lab_config["nodes"][0]["image"],
+        "extraMounts": [{"hostPath": str(cni), "containerPath": network.CNI_CONFIG_FILE}],
+    }
+    # This gate lets the kubelet start on a host that withholds capabilities.
+    gate = {"kind": "KubeletConfiguration", "featureGates": {"KubeletInUserNamespace": True}}
+    config = {
+        "kind": "Cluster",
+        "apiVersion": lab_config["apiVersion"],
+        "name": NAME,
+        "networking": {"disableDefaultCNI": True, "kubeProxyMode": "none"},
+        "kubeadmConfigPatches": [json.dumps(gate)],
+        "nodes": [node],
+    }
+    file = folder / "kind.json"
+    file.write_text(json.dumps(config))
+    return _running(UsualHosts(folder, nodes=(CONTROL_PLANE,)), file)
+
+
+@contextmanager
+def _running(cluster, config_file):
     kind = require_kind_binary()
     docker("network", "create", NAME)
     try:
@@ -172,15 +221,15 @@ def usual_hosts(folder):
             "create",
             "cluster",
             "--config",
-            str(_write_config(cluster)),
+            str(config_file),
             "--kubeconfig",
             str(cluster.kubeconfig),
         ]
         shell.run(argv, timeout_s=300, env={"KIND_EXPERIMENTAL_DOCKER_NETWORK": NAME})
         cluster.kubectl("delete", "deployment", "coredns", "--namespace=kube-system")
-        load = [kind, "load", "docker-image", "--name", NAME, "--nodes", ",".join(WORKERS)]
-        shell.run([*load, SHELL_IMAGE], timeout_s=180)
-        _create_limited_user(cluster)
+        shell.run([kind, "load", "docker-image", "--name", NAME, SHELL_IMAGE], timeout_s=180)
+        _tag_shell_image(cluster)
+        _create_limited_users(cluster)
         wait_for(lambda: not cluster.not_ready())
         yield cluster
     finally:
@@ -228,17 +277,30 @@ def _write_config(cluster):
     return file
 
 
-def _create_limited_user(cluster):
-    cluster.kubectl("apply", "--filename", str(MANIFESTS / "role.yaml"))
-    cluster.kubectl("create", "serviceaccount", "margin")
-    cluster.kubectl(
-        "create",
-        "clusterrolebinding",
-        "margin",
-        "--clusterrole=cascade-lab-margin",
-        "--serviceaccount=default:margin",
-    )
+def _tag_shell_image(cluster):
+    """Give the image the name in the manifest, so that the manifest can be applied as it is."""
+    (container,) = FIX["spec"]["template"]["spec"]["containers"]
+    images = "ctr --namespace k8s.io images"
+    for node in {CONTROL_PLANE, *cluster.nodes}:
+        loaded = f"$({images} list --quiet | grep '{SHELL_IMAGE}$')"
+        cluster.on_node(node, f"{images} tag {loaded} {container['image']}")
 
+
+def _create_limited_users(cluster):
+    for file in ("role.yaml", "report-role.yaml"):
+        cluster.kubectl("apply", "--filename", str(MANIFESTS / file))
+
+    users = [
+        ("margin", "cascade-lab-margin", cluster.limited_kubeconfig),
+        ("reports", "cascade-lab-margin-reports", cluster.reports_kubeconfig),
+    ]
     config = yaml.safe_load(cluster.kubeconfig.read_text())
-    config["users"][0]["user"] = {"token": cluster.kubectl("create", "token", "margin").strip()}
-    cluster.limited_kubeconfig.write_text(json.dumps(config))
+    for user, role, kubeconfig in users:
+        cluster.kubectl("create", "serviceaccount", user)
+        account = f"--serviceaccount=default:{user}"
+        cluster.kubectl("create", "clusterrolebinding", user, f"--clusterrole={role}", account)
+        config["users"][0]["user"] = {"token": cluster.kubectl("create", "token", user).strip()}
+        kubeconfig.write_text(json.dumps(config))
+
+    role = ["--role=cascade-lab-margin-reports", "--namespace=kube-system"]
+    cluster.kubectl("create", "rolebinding", "reports", *role, "--serviceaccount=default:reports")

@@ -3,6 +3,7 @@
 import json
 import subprocess
 import sys
+import threading
 from contextlib import suppress
 
 import psutil
@@ -11,6 +12,7 @@ import pytest
 from lab.adapters.clock import SystemClock
 from lab.margin import survey
 from tests.support.mock_cluster import MockCluster, MockNode, daemonset_pod, mock_pod, served
+from tests.support.node_layouts import LAYOUTS, true_node
 
 pytestmark = pytest.mark.needs("kubectl")
 
@@ -36,12 +38,38 @@ def test_a_low_margin_is_printed_with_its_step_and_fails_a_job(lab, tmp_path, mo
     assert [group["nodes"] for group in groups] == [["busy"], ["calm"]]
 
 
+@pytest.mark.parametrize("is_throttled", [False, True])
+def test_ctrl_c_ends_the_wait_for_the_pods(tmp_path, is_throttled):
+    is_asked, is_over = threading.Event(), threading.Event()
+
+    class Stuck(MockCluster):
+        def answer(self, method, target, accept):
+            if not target.startswith("/api/v1/pods"):
+                return super().answer(method, target, accept)
+            is_asked.set()
+            if not is_throttled:
+                is_over.wait(100)
+            return 429, b"slow down"
+
+    with served(Stuck(SystemClock(), [MockNode("a")]), tmp_path) as kubeconfig:
+        argv = [sys.executable, "-m", "lab.cli", *arguments(kubeconfig)]
+        with subprocess.Popen(argv, stderr=subprocess.PIPE, text=True) as command:
+            try:
+                assert is_asked.wait(100)
+                command.terminate()  # A job in the background ignores SIGINT; the lab treats both alike.
+                _, errors = command.communicate(timeout=20)
+            finally:
+                command.kill()
+                is_over.set()
+
+    assert command.returncode == 4
+    assert "changed nothing" in errors
+    assert "lab status" not in errors
+
+
 def full_node(name, cores):
-    pods_weight = 1250 * cores // 32
-    log = f"weights: /kubepods.slice={pods_weight} /system.slice={pods_weight // 3}\n"
-    node = MockNode(name, cores, pods=30, log=log)
-    node.weights["/kubepods.slice"] = pods_weight
-    return node
+    layout = LAYOUTS["kubespray"]
+    return true_node(layout, cores).as_mock(name, pods=30)
 
 
 @pytest.mark.timing
@@ -60,15 +88,17 @@ def test_a_thousand_nodes_take_under_a_minute_and_300_mb(tmp_path, has_daemonset
         command = psutil.Popen(
             [sys.executable, "-m", "lab.cli", *arguments(kubeconfig)], stdout=subprocess.PIPE
         )
-        megabytes = 0
+        megabytes = cpu_s = 0
         while command.poll() is None:
             with suppress(psutil.Error):
                 processes = [command, *command.children(recursive=True)]
                 megabytes = max(megabytes, sum(each.memory_info().rss for each in processes) / 1e6)
+                cpu_s = max(cpu_s, sum(sum(each.cpu_times()[:2]) for each in processes))
             clock.sleep(0.1)
         took_s = clock.now_s() - started_s
 
-    print(f"{took_s:.0f} s, {megabytes:.0f} MB, {len(cluster.requests)} requests")  # noqa: T201
+    figures = f"{took_s:.0f} s, {cpu_s:.0f} s of CPU, {megabytes:.0f} MB"
+    print(f"{figures}, {len(cluster.requests)} requests")  # noqa: T201
     assert b"high enough on 1,000" in b" ".join(command.communicate()[0].split())
     assert took_s < 60
     assert megabytes < 300

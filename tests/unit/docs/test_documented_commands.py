@@ -44,7 +44,9 @@ OTHER_PROGRAMS = {
     "prometheus",
     "kafka-configs.sh",
     "cat",
+    "consul",
     "curl",
+    "rm",
     "sudo",
     "systemctl",
 }
