@@ -122,7 +122,7 @@ def temporary_prometheus(program: Path) -> Iterator[Prometheus]:
 
 
 def _encode_series(labels: Mapping[str, str], points: Points) -> bytes:
-    """Return the Protocol Buffers message `TimeSeries`."""
+    """Return the Protocol Buffers message TimeSeries."""
     parts = [
         _field(1, _field(1, name.encode()) + _field(2, value.encode()))
         for name, value in sorted(labels.items())

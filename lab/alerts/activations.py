@@ -1,7 +1,7 @@
 """Applies `for` and `keep_firing_for` to the times at which an alert's expression had a series.
 
 Prometheus applies them only to the present, and the version on conda-forge lacks the second one.
-The source of the steps is `AlertingRule.Eval` in rules/alerting.go of Prometheus.
+The source of the steps is AlertingRule.Eval in rules/alerting.go of Prometheus.
 """
 
 from collections.abc import Container, Sequence
