@@ -32,7 +32,7 @@ ctr --namespace k8s.io containers list --quiet
 ctr --namespace k8s.io snapshots list | awk '$NF == "Active" {{ print $1 }}'
 find /var/lib/kubelet/pods /var/log/pods -type f -printf '%p %T@\\n'
 for process in /proc/[0-9]*; do cut -d ' ' -f 1,22 $process/stat 2>/dev/null || true; done
-iptables-save | grep -e {TRACE} || true
+iptables-save 2>&1 | grep -e {TRACE} || true
 ip route show type blackhole
 journalctl --quiet --unit {TRACE}
 """
