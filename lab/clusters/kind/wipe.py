@@ -10,7 +10,7 @@ import shlex
 import signal
 from functools import partial
 
-from lab.adapters import forwarder
+from lab.adapters import forwarder, shell
 from lab.agent.commands import Handlers
 from lab.clusters.kind.cluster import KindCluster
 from lab.core.errors import START_OVER, Aborted
@@ -109,4 +109,5 @@ def _clean_and_initialize(cluster: KindCluster, node: str) -> None:
     cluster.nodes.shell(node, script, timeout_s=STEP_TIMEOUT_S)
 
     if node == cluster.control:
-        cluster.nodes.shell(node, INIT_SCRIPT, timeout_s=STEP_TIMEOUT_S)
+        # kubeadm passes the node's proxy variables on to its pods, and the node agent lacks them.
+        shell.run(["docker", "exec", node, "sh", "-ec", INIT_SCRIPT], timeout_s=STEP_TIMEOUT_S)
