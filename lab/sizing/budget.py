@@ -23,6 +23,13 @@ FURTHER_CONTROL_PLANE_CORES = 0.1
 CORE_NODE_FLOOD_MULTIPLE = 1.5
 """In a flood, the core node uses this multiple of its use at rest."""
 
+POISONED_MULTIPLE = 3.9
+"""While the gossip pool is poisoned, everything but the app nodes uses this multiple of the core
+node's use at rest. That node takes half of it, because Consul's servers reach their caps. The rest
+goes to the control plane, the stand-in and the lab, which are as slow on a slow machine."""
+POISONED_IDLE_CORES = 0.15
+"""With less idle CPU, app nodes wait for their core, and get less than their caps."""
+
 EXCESS_SHARE_MAX = 0.2
 """As a last resort, the nodes may exceed their budget by this share, because they are rarely all
 full at once."""
@@ -86,6 +93,16 @@ class CpuBudget:
         if multiple is None:
             raise self._refusal(use, lowest)
         return multiple
+
+    def multiple_for_poisoned_pool(self, use: CpuUse, asked: float, lowest: float) -> float:
+        """Return the highest multiple that leaves the machine idle time, or else `lowest`."""
+        usable_cores = self.cores + RESERVED_CORES - POISONED_IDLE_CORES
+        app_cores = usable_cores - POISONED_MULTIPLE * use.core_cores
+
+        for multiple in (asked, *_tenths_down(asked, lowest)):
+            if self.app_nodes * multiple * use.app_cores <= app_cores:
+                return multiple
+        return lowest
 
     def _find_multiple(self, use: CpuUse, asked: float, lowest: float) -> float | None:
         for multiple in (asked, *_tenths_down(asked, lowest)):

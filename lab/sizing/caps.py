@@ -98,6 +98,7 @@ class CapPlanner:
         self, cluster: ManagedCluster, experiment: Experiment, *, may_lower_multiple: bool
     ) -> None:
         self._shape = experiment.shape
+        self._has_stand_in = experiment.rest_of_pool.members > 0
         self._lowest_multiple = self._shape.cap_multiple
         if may_lower_multiple and may_correct(experiment, CAP_MULTIPLE_FIELD):
             self._lowest_multiple = min(self._shape.cap_multiple, CAP_MULTIPLE_LOWEST)
@@ -115,7 +116,10 @@ class CapPlanner:
     def plan(self, use: CpuUse) -> CapPlan:
         """Return the caps at the highest allowed multiple of this use, or raise `DoesNotFit`."""
         shape = self._shape
-        multiple = self._budget.highest_multiple(use, shape.cap_multiple, self._lowest_multiple)
+        multiple = shape.cap_multiple
+        if self._has_stand_in:
+            multiple = self._budget.multiple_for_poisoned_pool(use, multiple, self._lowest_multiple)
+        multiple = self._budget.highest_multiple(use, multiple, self._lowest_multiple)
 
         core_node_multiple = CORE_NODE_MULTIPLE
         if shape.consul_cap_multiple:

@@ -67,7 +67,7 @@ def test_the_experiments_on_cascades_platform_have_it_in_their_files():
     assert found == [(pods, requests_per_s, watches, shape) for watches in queries]
 
 
-@pytest.mark.parametrize(("speed", "cores"), [(1.1, 2), (2.5, 2), (1.5, ROOMY), (6, 32)])
+@pytest.mark.parametrize(("speed", "cores"), [(1.25, 2), (2.5, 2), (1.5, ROOMY), (6, 32)])
 def test_each_machine_runs_the_platform_of_the_file_and_calibrates_in_its_first_run(
     start, speed, cores
 ):
@@ -141,11 +141,21 @@ def test_a_use_that_falls_in_time_keeps_the_multiple(start):
     assert world.experiment.shape.cap_multiple == 2.4
 
 
-@pytest.mark.parametrize(("speed", "multiple"), [(1.1, 2.4), (1.03, 2.2), (0.85, 2)])
+@pytest.mark.parametrize(
+    ("members", "speed", "multiple"),
+    [
+        (0, 1.1, 2.4),
+        (0, 1.03, 2.2),
+        (0, 0.85, 2),
+        (41_000, 1.25, 2.4),  # A poisoned pool keeps the rest of the machine busier.
+        (41_000, 1.15, 2.2),
+        (41_000, 0.85, 2),
+    ],
+)
 def test_a_slow_machine_runs_with_the_highest_multiple_that_fits_and_says_so(
-    start, speed, multiple
+    start, members, speed, multiple
 ):
-    world = start(machine := Machine(speed=speed))
+    world = start(machine := Machine(speed=speed), f"rest_of_pool.members={members}")
     assert (
         world.experiment.shape.cap_multiple
         == world.settings["sizing"]["achieved_multiple"]
@@ -201,7 +211,7 @@ def test_a_fix_that_sizes_its_own_nodes_has_the_same_multiple_and_flood_at_anoth
 
 
 def test_a_fix_that_sizes_its_own_nodes_does_not_lower_the_multiple(start, tmp_path):
-    first = start(machine := Machine(speed=1.1))
+    first = start(machine := Machine(speed=1.25))
     machine.speed = 1
     assert (
         start(
