@@ -142,7 +142,7 @@ def show_command(
 def new_command(
     file: NewFileArgument, base: BaseOption = "cascade", changes: SetOption = None
 ) -> None:
-    """Create an experiment file that extends an existing experiment.
+    """Create an experiment file that extends another.
 
     The file has only the fields of `--set`, and inherits the others. Its first line names the
     schema, so that editors with a YAML extension complete, explain and check every field. Never
