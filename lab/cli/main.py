@@ -52,8 +52,7 @@ app = typer.Typer(
     pretty_exceptions_enable=False,
     rich_markup_mode=None,
     context_settings={"help_option_names": ["-h", "--help"], "max_content_width": COLUMNS},
-    help="Reproduces Target's Kubernetes cascade of 2019 on real containers, "
-    "and tests whether your log shipper loses lines.",
+    help="Reproduces Target's Kubernetes cascade of 2019 on containers, and tests log shippers.",
     epilog=help_epilog(
         "lab example",
         "lab run cascade",

@@ -70,7 +70,7 @@ def test_the_summary_and_the_whole_overview_fit_the_first_screen(
         tmp_path / "report.html", render_report(*read_and_judge(RECORDED_RUN_FOLDER))
     )
     with open_page(browser, report.as_uri(), (width, "light")) as page:
-        assert page.locator("#overview .lane:not(.axis)").count() == 9
+        assert page.locator("#overview .lane:not(.axis)").count() == 8
         assert (
             page.locator("#overview").evaluate("part => part.getBoundingClientRect().bottom")
             <= height
@@ -130,7 +130,7 @@ def test_the_cursor_follows_the_keyboard_too(opened) -> None:
         opened.keyboard.press("Shift+ArrowRight")
     assert opened.locator(".clock").first.inner_text() == "at +30.0 s"
     running = opened.locator("#panel-pods .legend li", has_text="running").locator(".value")
-    assert running.inner_text() == "14"  # A legend of this many lines leaves out the unit.
+    assert running.inner_text() == "14 pods"
     opened.keyboard.press("Escape")
     assert opened.locator(".clock").first.inner_text() == "seconds from Kafka's return"
 

@@ -3,6 +3,8 @@
 The recordings are `lab run cascade --fix broker-quota` and `lab run ordinary-day` with blocking queries, and the latter with the stand-in.
 """
 
+import gzip
+import json
 from dataclasses import replace
 
 import numpy as np
@@ -14,6 +16,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.missed_links import system_cpu_share_in_flood
 from lab.checkers.run_times import RunTimes
 from lab.checkers.speed import FLOOD_SETTING, STEADY_SETTING, reference_settings
+from lab.core.paths import project
 from lab.core.reasons import reason_fields
 from lab.history.history import History
 from lab.report.run.machine import describe_machine
@@ -139,7 +142,9 @@ def test_no_run_passes_with_a_series_that_is_damaged_for_long(series, damage):
 
 def test_a_stored_fix_fails_if_only_the_deploys_do():
     history = recorded("quota-fix")
-    assert history.events[0]["experiment"]["hypothesis_links"] == [3, 4, 6]
+    stored = (project() / "tests/data/recorded/quota-fix/history.jsonl.gz").read_bytes()
+    header = json.loads(gzip.decompress(stored).splitlines()[0])
+    assert header["experiment"]["hypothesis_links"] == [3, 4, 6]  # The deploys are not among them.
     assert (
         judge(
             edited(history, "deploy_ms", (200, 230), failing("failed at token: timed out")), None

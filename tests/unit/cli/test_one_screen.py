@@ -48,7 +48,7 @@ ANSWERS = {
     "shipper fix filebeat --thorough --dry-run": "Unproven patch",
     "shipper fix otel-collector --allow all --dry-run": "Unproven patch",
     "shipper fix otel-collector-lossless --quick --dry-run": "There is no patch to try",
-    f"edge {SIM}": "",
+    f"edge {SIM.replace(' --set=faults.0.heal_at_s=12', '')}": "",  # The search moves the heal.
     "sim pool --agents 20": "SIMULATED",
     "run cascade --fix nothing": "error: ",
     "run cascade --set workload.shipper=nothing": "error: ",

@@ -26,7 +26,7 @@ REFUSED = {
     "run cascade --world sim --set workload.shipper=rsyslog --set vault.storage=raft": "simulate workload.shipper, vault.storage",
     "run cascade --world sim --set components=[manifests/mitigations/agent-gc]": "simulate components",
     "run baseline --world sim --set 'limits=[{name: a, series: host_stolen_ratio, max: 5 %}]'": "the simulator has no host_stolen_ratio",
-    "run gossip-cure --world sim": "workload.agents_per_pod, workload.logging, runbook",
+    "run gossip-cure --world sim": "simulate the action new-gossip-key",
     "run shared-gossip --world sim": "neighbour.pods",
     "sweep gossip-poison --out here --world sim": "workload.logging",
     "sweep cascade --out here --scheduler any": "--scheduler only works with --world sim",
