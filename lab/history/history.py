@@ -143,7 +143,13 @@ class History:
     @property
     def end_s(self) -> float:
         """Return the time of the last event."""
-        return self.events[-1].at_s if self.events else 0.0
+        # A sample is written after its time, so a killed run can end with one that is not latest.
+        times_s = [0.0]
+        for event in reversed(self.events):
+            times_s.append(event.at_s)
+            if event.kind != "sample":
+                break
+        return max(times_s)
 
     def phase_span_s(self, name: str) -> tuple[float, float] | None:
         """Return the start and end of a phase, or None if it never began.

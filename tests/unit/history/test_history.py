@@ -223,3 +223,9 @@ def test_lines_that_were_sorted_or_doubled_are_refused(path: Path) -> None:
     later, sooner = ({"seq": seq, "at_s": 1, "kind": "lab"} for seq in (2, 1))
     with pytest.raises(Refused, match="event 1 comes too late"):
         History.read(written(path, RUN, later, sooner))
+
+
+def test_a_killed_run_ends_with_its_latest_event_although_an_older_sample_was_written_last():
+    running = Event(0, 57.37, "pod", None, {"pod": "app-1", "change": "running"})
+    sample = Event(1, 57.36, "sample", None, {"series": "read_ms", "target": "agents", "value": 1})
+    assert History([running, sample]).end_s == 57.37
