@@ -26,12 +26,20 @@ class Calibration(BaseModel, frozen=True):
         use: the nodes' steady CPU use.
         line_cpu_s: the CPU time in which the sidecar ships one line of a backlog.
         core_node_slowdown: how many times as slow the core node's cores are as the app nodes'.
+        host_work_ms: the speed probe's time during the measurement, if it answered.
     """
 
     machine: str
     use: CpuUse
     line_cpu_s: PositiveFloat
     core_node_slowdown: PositiveFloat = 1.0
+    host_work_ms: PositiveFloat | None = None
+
+    def line_cpu_s_at(self, host_work_ms: float | None) -> float:
+        """Return the cost of a line at another speed, since a shared host's varies by a third."""
+        if host_work_ms is None or self.host_work_ms is None:
+            return self.line_cpu_s
+        return self.line_cpu_s * host_work_ms / self.host_work_ms
 
     def fits(self, use: CpuUse, core_node_slowdown: float) -> bool:
         """Return whether the machine still behaves about as it did during the measurement."""

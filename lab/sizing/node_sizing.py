@@ -175,7 +175,11 @@ class NodeSizing:
         self._console.details(f"A line costs {1e6 * burst.line_cpu_s:.0f} microseconds of CPU.")
 
         self.calibration = Calibration(
-            machine=self._machine, use=use, line_cpu_s=burst.line_cpu_s, core_node_slowdown=slowdown
+            machine=self._machine,
+            use=use,
+            line_cpu_s=burst.line_cpu_s,
+            core_node_slowdown=slowdown,
+            host_work_ms=self._app_speed.recent_median_ms(),
         )
         save_calibration(self.calibration)
         return self.calibration
@@ -212,12 +216,11 @@ class NodeSizing:
             return self._plan_same_flood(final, earlier=self._inherited.sizing)
 
         # Another load can use the line's cost of the last calibration.
-        requested = self._requested
-        has_cost = may_correct(requested, BACKLOG_FIELD) and flood.has_calibrated_line_cost(
-            requested
-        )
+        may_adapt = may_correct(self._requested, BACKLOG_FIELD)
+        has_cost = may_adapt and flood.has_calibrated_line_cost(self._requested)
         if self.calibration and (self.uses_calibration or has_cost):
-            return self._plan_calibrated_backlog(final, self.calibration.line_cpu_s)
+            line_cpu_s = self.calibration.line_cpu_s_at(self._app_speed.recent_median_ms())
+            return self._plan_calibrated_backlog(final, line_cpu_s)
         return {}
 
     def _plan_calibrated_backlog(self, final: CappedUse, line_cpu_s: float) -> _FloodFigures:

@@ -243,6 +243,16 @@ def test_the_flood_has_its_planned_length_for_any_number_of_pods(start, pods, re
     assert world.settings["sizing"]["planned_flood_s"] == pytest.approx(DRAIN_S, rel=0.02)
 
 
+def test_the_flood_keeps_its_length_on_a_machine_that_has_become_faster(start, monkeypatch):
+    monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [1.6] * maxlen)
+    start(machine := Machine(speed=1.5, cores=ROOMY))
+    machine.speed, machine.line_cpu_s = 1.9, machine.line_cpu_s * 1.1 / 1.6
+    monkeypatch.setattr("lab.probes.speed.deque", lambda maxlen: [1.1] * maxlen)
+    world = start(machine)
+    assert machine.calibrations == 1
+    assert flood_s(machine, world.experiment) == pytest.approx(DRAIN_S, rel=0.05)
+
+
 def test_the_lessons_cascade_keeps_its_longer_flood(start):
     world = start(machine := Machine(speed=1.5, cores=ROOMY), name=QUERIES_CASCADE)
     assert flood_s(machine, world.experiment) == pytest.approx(110, rel=0.05)
