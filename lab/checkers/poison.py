@@ -123,8 +123,8 @@ def was_poisoned(result: LinkResult) -> bool:
 def describe_poison(evidence: dict[str, Any]) -> str:
     """Say what the servers made of the stand-in's members, from `Poison.as_evidence`."""
     text = (
-        f"a server listed up to {pluralize(evidence['phantoms_peak'], 'gone member')} as alive; "
-        f"{pluralize(evidence['stand_in_members'], 'member')} of the stand-in came and went, and "
+        f"a server listed up to {pluralize(evidence['phantoms_peak'], 'stale member')} as alive; "
+        f"{pluralize(evidence['stand_in_members'], 'simulated member')} came and went, and "
         f"the servers dropped {pluralize(evidence['deaths_dropped'], 'message')} about their deaths"
     )
     if evidence["counts_too_slow"]:

@@ -15,7 +15,6 @@ from lab.checkers.log_backlog import LogBacklog
 from lab.checkers.result import VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.speed import planned_flood_s
-from lab.core.formatting import long_duration
 from lab.history.history import History
 
 
@@ -34,10 +33,6 @@ class Backlog(VerdictPart):
         description="time from Kafka's return until the backlog had drained; "
         "null if the run ended before",
     )
-
-    def describe(self) -> str:
-        """Return both times, as in "paused for 45 s, with the logs of 8 minutes"."""
-        return f"paused for {self.pause_s:.0f} s, with the logs of {long_duration(self.written_s)}"
 
     def describe_flood(self) -> str:
         if self.flood_s is None:

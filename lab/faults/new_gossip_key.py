@@ -4,7 +4,8 @@ The action has nothing to undo on the nodes: the redeployment first marks the cl
 the next run replaces all of it.
 """
 
-from typing import Literal
+from collections.abc import Mapping
+from typing import Any, Literal
 from uuid import uuid4
 
 from pydantic import Field
@@ -35,6 +36,12 @@ class NewGossipKey(OperatorAction):
         le=1,
         description="share of the pods that may be down at the same time, but at least one pod",
     )
+
+    @classmethod
+    def title_with(cls, settings: Mapping[str, Any]) -> str:
+        if settings.get("key") == "unchanged":
+            return f"{cls.title} without a new gossip key"
+        return f"{cls.title} with a new gossip key"
 
     def read_baseline(self, targets: Targets) -> Baseline:
         # With this mark, a repeated `apply` starts no second redeployment.

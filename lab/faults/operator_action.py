@@ -101,6 +101,11 @@ class OperatorAction(Strict, ABC):
             raise ValueError(f"a step has one trigger, but this one has {' and '.join(triggers)}")
         return self
 
+    @classmethod
+    def title_with(cls, settings: Mapping[str, Any]) -> str:  # noqa: ARG003
+        """Return the title of the action as it ran with these settings, which a history has."""
+        return cls.title
+
     def read_baseline(self, targets: Targets) -> Baseline:
         """Read the state that `undo` restores. The other methods get it as `baseline`."""
         return {}

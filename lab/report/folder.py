@@ -66,13 +66,16 @@ def name_run(header: Mapping[str, Any]) -> str:
     """Return what a run was, such as "cascade with kubelet-weight (simulated)"."""
     name: str = header["experiment"]["name"]
 
-    # Of a fix that is given as a path, only the last part is kept.
-    fixes = [PurePath(fix).name or fix for fix in header.get("fixes") or ()]
-    if fixes:
+    if fixes := name_fixes(header):
         name += f" with {join_with_and(fixes)}"
     if header.get("world") == "simulated":
         name += " (simulated)"
     return name
+
+
+def name_fixes(header: Mapping[str, Any]) -> list[str]:
+    """Return the run's fixes. Of one that is given as a path, only the last part is kept."""
+    return [PurePath(fix).name or fix for fix in header.get("fixes") or ()]
 
 
 def display_name(name: str) -> str:

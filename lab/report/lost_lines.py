@@ -29,6 +29,11 @@ def with_lost_lines(text: str, verdict: Verdict) -> str:
     return f"{first_sentence}; {clause}. {rest}." if rest else f"{first_sentence}; {clause}."
 
 
+def has_lost_many_lines(verdict: Verdict) -> bool:
+    """Return whether a shipper lost lines, or the run lost more than a collapse does anyway."""
+    return verdict.has_missing_lines or worst_lost_share([verdict]) > CLEARLY_MORE_SHARE
+
+
 def describe_extra_loss(runs: Sequence[Verdict], controls: Sequence[Verdict]) -> str | None:
     """Return words such as "21 % of the log lines, against 0.3 %", or None for no clear excess.
 

@@ -29,6 +29,7 @@ from lab.checkers.series import (
     peak_value,
     present_values,
     steady_range,
+    timed_values,
     with_timeouts_as_values,
 )
 from lab.checkers.system_cpu import system_cpu_shares
@@ -504,7 +505,7 @@ def _poison_panels(history: History) -> Iterator[Panel]:
     phantoms = [
         line("gossip_phantoms", "at a server", "bad"),
         line("gossip_agent_phantoms", "at a random agent", "n4", "dots"),
-        line("stand_in_members_alive", "the stand-in's members that really live", "good"),
+        line("stand_in_members_alive", "simulated members that really live", "good"),
     ]
     note = "Members that are gone, but listed as alive. In a gap, Consul was too slow to answer."
     yield Panel("poison", "Poison in the gossip pool", "members", phantoms, note, tall=True)
@@ -512,6 +513,16 @@ def _poison_panels(history: History) -> Iterator[Panel]:
     note = "Since the start of the run. A busy agent drops messages when its queue is full."
     series = "gossip_deaths_dropped"
     yield _per_node_panel(history, "deaths", "Dropped deaths", "messages", series, note)
+
+
+def _simulated_joins_line(history: History) -> ChartLine:
+    totals = timed_values(history.samples("stand_in_members_total"))
+    rates = [
+        Sample(at_s, (total - earlier_total) / (at_s - earlier_s))
+        for (earlier_s, earlier_total), (at_s, total) in itertools.pairwise(totals)
+        if at_s > earlier_s
+    ]
+    return ChartLine("simulated members", "n4", rates, windowed=True)
 
 
 def _gossip_panels(history: History) -> Iterator[Panel]:
@@ -523,7 +534,7 @@ def _gossip_panels(history: History) -> Iterator[Panel]:
         line("members_left", "left", "wait"),
         line("gossip_false_positives", "marked as failed, but running", "ink", "dash"),
         line("gossip_missing", "running, but not known as alive", "n2", "dash"),
-        line("gossip_phantoms", "gone, but listed as alive", "n4", "dash"),
+        line("gossip_phantoms", "stale: gone, but listed as alive", "n4", "dash"),
     ]
     yield Panel("members", "Gossip pool", "members", members, tall=True)
     if first_arrival_at_s(history) is not None:
@@ -532,9 +543,15 @@ def _gossip_panels(history: History) -> Iterator[Panel]:
     times = RunTimes.from_history(history)
     churn = ChartLine("of the steady pool", "bad", churn_share(history, times) if times else [])
     note = "Members that failed, left or joined within 20 s."
-    yield Panel("churn", "Gossip churn", "share", [churn], note)
-
-    yield Panel("joins", "Joins", "per s", [line("joins_per_s", "members joining", "good")])
+    joins = [line("joins_per_s", "members joining", "good")]
+    if first_arrival_at_s(history) is None:
+        yield Panel("churn", "Gossip churn", "share", [churn], note)
+        yield Panel("joins", "Joins", "per s", joins)
+    else:
+        # Among thousands of simulated members, the probe no longer follows the real ones.
+        yield Panel("churn", "Gossip churn before simulated members came", "share", [churn], note)
+        note = "Joins of real members are only counted until the simulated ones come."
+        yield Panel("joins", "Joins", "per s", [*joins, _simulated_joins_line(history)], note)
 
     views = [
         line("gossip_fp", "at a random agent", "bad", "dots"),

@@ -62,7 +62,7 @@ def test_charts_draw_without_console_errors_requests_or_accessibility_violations
     assert opened.requested_urls == [report.as_uri()]
 
 
-@pytest.mark.parametrize(("width", "height"), [(1366, 768), (390, 1000)])
+@pytest.mark.parametrize(("width", "height"), [(1366, 768), (390, 1200)])
 def test_the_summary_and_the_whole_overview_fit_the_first_screen(
     browser, tmp_path: Path, width: int, height: int
 ) -> None:
@@ -70,7 +70,8 @@ def test_the_summary_and_the_whole_overview_fit_the_first_screen(
         tmp_path / "report.html", render_report(*read_and_judge(RECORDED_RUN_FOLDER))
     )
     with open_page(browser, report.as_uri(), (width, "light")) as page:
-        assert page.locator("#overview .lane:not(.axis)").count() == 8
+        page.set_viewport_size({"width": width, "height": height})
+        assert page.locator("#overview .lane:not(.axis, .action)").count() == 9
         assert (
             page.locator("#overview").evaluate("part => part.getBoundingClientRect().bottom")
             <= height

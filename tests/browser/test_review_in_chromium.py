@@ -51,7 +51,9 @@ def test_page_saves_the_same_overview_as_the_export(browser, run):
         for form in ("SVG", "PNG"):
             with page.expect_download() as download:
                 page.locator("#overview").get_by_text(form, exact=True).click()
-            saved[download.value.suggested_filename] = download.value.path().read_bytes()
+            saved[download.value.suggested_filename.rpartition("-")[2]] = (
+                download.value.path().read_bytes()
+            )
         assert page.console_messages == []
 
     assert saved["overview.svg"] == run.export("svg")["overview.svg"]
@@ -72,7 +74,9 @@ def test_first_printed_page_has_the_result_the_overview_and_the_experiment(brows
         page.emulate_media(media="print")
         page.set_viewport_size({"width": width, "height": height})
 
-        assert "replacement pods went to" in page.locator("header").inner_text()
+        assert "replacement pods went to" in " ".join(
+            page.locator("header, .about").all_inner_texts()
+        )
         for part in ("h1", "#top-reasons", "#overview", ".about .hypothesis"):
             assert 0 < page.locator(part).last.evaluate(BOTTOM) <= height
         assert (

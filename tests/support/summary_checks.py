@@ -9,7 +9,7 @@ from lab.backends.judging import exit_code_of
 from lab.checkers.run_times import RunTimes
 from lab.core.formatting import NBSP
 from lab.report.run.outcome import headline
-from lab.report.run.sentence import summarize_run
+from lab.report.run.sentence import summarize_run, tell_run
 from lab.report.run.terminal import verdict_line_for_scripts
 
 SCRIPT_WORDS = {0: ": as expected", 1: ": NOT as expected", 3: ": inconclusive"}
@@ -38,6 +38,12 @@ class Facts:
         samples = self.later("requests_failed_ratio")
         failures = [sample.value for sample in samples if sample.at_s < self.times.end_s]
         return sum(failures), len(failures)
+
+    def failed_before_action(self):
+        action_s = self.history.first_event("action", change="started").at_s
+        return sum(
+            each.value for each in self.later("requests_failed_ratio") if each.at_s < action_s
+        )
 
     def lost_at_s(self):
         events = self.times.judged_events(self.history, "node")
@@ -97,9 +103,14 @@ CLAIMS = {
     r"backends fell from \d+ to (\d+)": lambda facts, n: (
         n == min(facts.values("lb_backends_live")) and (n or facts.requests()[0])
     ),
-    r"listed up to (\d+) gone members": lambda facts, n: (
+    r"poisoned with up to (\d+) stale members": lambda facts, n: (
         100 <= n == round(max(facts.values("gossip_phantoms", "pool")))
     ),
+    r"(\d+) simulated gossip members came": lambda facts, n: (
+        n == round(max(facts.values("stand_in_members_total")))
+    ),
+    r"the pool was clean": lambda facts: facts.values("gossip_phantoms", "pool")[-1] < 100,
+    r"all of them after the operator had acted": lambda facts: not facts.failed_before_action(),
     r"held (\d+) leader election": lambda facts, n: n == facts.rise("leader_changes"),
     r"(\d+) of (\d+) deploys failed": lambda facts, n, of: (
         n <= sum(deploy.value is None for deploy in facts.later("deploy_ms"))
@@ -114,8 +125,8 @@ CLAIMS = {
 
 
 def told(history, verdict):
-    """Return the headline and the summary, with plain spaces and numbers."""
-    text = f"{headline(verdict)} {summarize_run(history, verdict)}".replace(NBSP, " ")
+    """Return the headline, the summary and its details, with plain spaces and numbers."""
+    text = " ".join([headline(verdict), *tell_run(history, verdict)]).replace(NBSP, " ")
     return re.sub(r"(?<=\d),(?=\d{3})", "", text)
 
 
@@ -125,6 +136,10 @@ def contradictions(history, verdict):
     line = verdict_line_for_scripts(verdict)
     if SCRIPT_WORDS[exit_code_of(verdict)] not in line:
         wrong.append(line)
+
+    summary = summarize_run(history, verdict)
+    if len(re.findall(r"\.(?: |$)", summary)) > 5:
+        wrong.append(f"more than five sentences: {summary}")
 
     facts = Facts(history, verdict)
     if facts.times is None:

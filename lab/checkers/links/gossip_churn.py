@@ -297,8 +297,8 @@ def _describe_churn(result: LinkResult, _: RunTimes) -> str:
     if not was_poisoned(result):
         return _describe_departures(result.evidence)
 
-    phantoms = pluralize(result.evidence["phantoms_peak"], "gone member")
-    return f"Consul's gossip pool was poisoned, and listed up to {phantoms} as alive"
+    phantoms = pluralize(result.evidence["phantoms_peak"], "stale member")
+    return f"Consul's gossip pool was poisoned with up to {phantoms}"
 
 
 def _describe_departures(evidence: Mapping[str, Any]) -> str:

@@ -120,17 +120,16 @@ def build_overviews(sides: Sequence[AlignedRun]) -> list[Overview]:
     """Return the overview of each run, with the same time axis and the same scales."""
     incident = common_incident_axis(sides)
     scale_bytes = max(_backlog_scale_bytes(run.verdict) for run in sides)
+    members = [peak_value(run.history.samples("stand_in_members_total")) or 0 for run in sides]
 
     overviews = []
     for run in sides:
-        links = run.verdict.as_measured().links
-        requests = run.verdict.requests
         axis = TimeAxis(
             incident.begin_s + run.origin_s, incident.end_s + run.origin_s, run.origin_s
         )
-        overviews.append(
-            Overview(run.history, links, requests, run.clock, axis, run.times.end_s, scale_bytes)
-        )
+        overview = Overview.of_judged_run(run.history, run.verdict)
+        overview = replace(overview, backlog_scale_bytes=scale_bytes, members_scale=max(members))
+        overviews.append(replace(overview, time=axis, limits=()))
     return overviews
 
 

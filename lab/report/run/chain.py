@@ -21,6 +21,7 @@ from lab.experiments.links import METASTABLE_LINK
 from lab.faults.table import FAULTS
 from lab.history.history import History
 from lab.report.panels import Panel, embedded_chart_data, node_colour
+from lab.report.run.actions import action_title
 
 ROW_HEIGHT_PX = 38
 """A link's row has room for a line of text and a bar."""
@@ -232,7 +233,7 @@ def _action_shades(history: History, run_end_s: float) -> Iterator[_Shade]:
     for action in action_results(history):
         if action.started_at_s is not None:
             end_s = action.ended_at_s or max(run_end_s, action.started_at_s)
-            yield _Shade(action.action, "action", action.started_at_s, end_s)
+            yield _Shade(action_title(action), "action", action.started_at_s, end_s)
 
 
 def node_strips(

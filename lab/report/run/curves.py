@@ -55,6 +55,8 @@ class Curve:
         steady: the line of the steady value. It can lie above a curve whose windows are shorter
             than the steady phase.
         red_side: the side of the threshold on which the curve is red, if any.
+        context: a second series on the same scale, which is drawn as a grey line.
+        labels: the names of the curve and of its context, if it has one.
     """
 
     tone: str
@@ -63,6 +65,8 @@ class Curve:
     threshold: Level | None = None
     steady: Level | None = None
     red_side: Literal["above", "below"] | None = "above"
+    context: "Curve | None" = None
+    labels: tuple[str, str] | None = None
 
     def paths(self, width: float = 100, height: float = 100) -> Paths:
         """Return the paths for a box of this size."""

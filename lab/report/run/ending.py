@@ -1,4 +1,4 @@
-"""Writes the clause that ends a run's summary: whether the system recovered, and when."""
+"""Writes the end of a run's summary: what an operator did, and whether the system recovered."""
 
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.links.link_numbers import is_platform_link
@@ -9,6 +9,7 @@ from lab.checkers.sight import UNSEEN_AT_END
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import NBSP, join_with_and
 from lab.history.history import History
+from lab.report.run.actions import describe_actions, describe_pool_after
 from lab.report.run.response import describe_outcome
 
 SUBJECT_BY_LINK = {
@@ -22,17 +23,29 @@ SUBJECT_BY_LINK = {
 }
 
 
+def response_sentence(history: History, verdict: Verdict) -> str:
+    """Say what an operator did and what followed, or return nothing if nobody acted."""
+    recovery = verdict.recovery
+    if recovery is None or not recovery.has_acted:
+        return ""
+
+    actions = describe_actions(recovery, IncidentClock.from_history(history).zero_s)
+    outcome = f"the system {describe_outcome(recovery)}"
+    if pool := describe_pool_after(verdict.links, recovery.counted_from_s):
+        return f"{actions}; {pool}, and {outcome}."
+    return f"{actions}; {outcome}."
+
+
 def recovery_clause(history: History, verdict: Verdict) -> str:
     """Return a clause such as "; the system recovered 42 s after Kafka's return".
 
-    Without an operator's action, the clause is empty if nothing failed, or if the run gave the
-    system no chance to recover.
+    The clause is empty if nothing failed, or if the run gave the system no chance to recover. It is
+    also empty after an operator's action, because `response_sentence` then has the outcome.
     """
     recovery = verdict.recovery or measure_recovery(history, verdict.links)
-    if recovery is not None and recovery.has_acted:
-        return f"; the system {describe_outcome(recovery)}"
     if (
         recovery is None
+        or recovery.has_acted
         or first_failure_s(verdict.links) is None
         or not _had_time_to_recover(history)
     ):

@@ -16,8 +16,13 @@ from lab.history.history import History
 NODES_NAMED_MAX = 3
 
 
-def describe_evicted_pods(history: History, evictions: LinkResult) -> str:
-    """Return up to two sentences, each after a space, or nothing if no pod was replaced."""
+def describe_evicted_pods(
+    history: History, evictions: LinkResult, disruption_s: float | None
+) -> str:
+    """Return up to two sentences, each after a space, or nothing if no pod was replaced.
+
+    `disruption_s` is when an operator began to delete pods. Their later fate is not the cascade's.
+    """
     losses = find_node_losses(history)
     replacements = [pod for loss in losses for pod in loss.replacements]
     last_pods = [pod for pod in replacements if not pod.was_evicted]
@@ -27,10 +32,24 @@ def describe_evicted_pods(history: History, evictions: LinkResult) -> str:
         return ""
 
     returns_s = _first_returns_s(history, losses)
+    backends = _describe_backends(history, losses, returns_s, disruption_s)
+    if disruption_s is not None:
+        return _describe_until_disruption(replacements, disruption_s) + backends
+
     sentence = _describe_replacements(last_pods, returns_s)
     if len(last_pods) < len(replacements):
         sentence = f"After {evictions.evidence['evicted']:,} evictions in all, {sentence}"
-    return f" {sentence}.{_describe_backends(history, losses, returns_s)}"
+    return f" {sentence}.{backends}"
+
+
+def _describe_until_disruption(replacements: Sequence[Replacement], disruption_s: float) -> str:
+    earlier = [pod for pod in replacements if pod.created_at_s < disruption_s]
+    if not earlier:
+        return ""
+
+    ready = sum(pod.ready_at_s < disruption_s for pod in earlier)
+    pods = pluralize(len(earlier), "replacement pod")
+    return f" When the operator began to delete pods, {ready:,} of {pods} had become Ready."
 
 
 def _first_returns_s(history: History, losses: Sequence[NodeLoss]) -> dict[str, float]:
@@ -83,7 +102,10 @@ def _describe_placed(pods: Sequence[Replacement], returns_s: dict[str, float]) -
 
 
 def _describe_backends(
-    history: History, losses: Sequence[NodeLoss], returns_s: dict[str, float]
+    history: History,
+    losses: Sequence[NodeLoss],
+    returns_s: dict[str, float],
+    disruption_s: float | None,
 ) -> str:
     """Say how far the number of pods that answer the balancer fell, if users depend on it."""
     if history.header["experiment"]["workload"].get("through") != "balancer":
@@ -95,9 +117,19 @@ def _describe_backends(
     if not before or not after or min(after) >= before[-1]:
         return ""
 
-    drop = f"the balancer's healthy backends fell from {before[-1]:,.0f} to {min(after):,.0f}"
+    if disruption_s is not None:
+        disturbed = present_values(samples_between(backends, disruption_s, math.inf))
+        undisturbed = present_values(samples_between(backends, -math.inf, disruption_s))
+        if undisturbed and min(after) in disturbed and min(after) < undisturbed[-1]:
+            return f" After the operator's action, {_describe_drop(undisturbed[-1], min(after))}."
+
+    drop = _describe_drop(before[-1], min(after))
     first_return_s = min(returns_s.values(), default=losses[0].at_s)
     while_lost = present_values(samples_between(backends, losses[0].at_s, first_return_s))
     if while_lost and min(while_lost) >= before[-1]:
         return f" The evicted pods kept serving until a node returned; then {drop}."
     return f" Meanwhile, {drop}."
+
+
+def _describe_drop(before: float, after: float) -> str:
+    return f"the balancer's healthy backends fell from {before:,.0f} to {after:,.0f}"

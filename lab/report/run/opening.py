@@ -15,6 +15,7 @@ from lab.checkers.links.table import LINKS
 from lab.checkers.periods import Period
 from lab.checkers.run_times import RunTimes
 from lab.checkers.verdict import Verdict
+from lab.core.formatting import long_duration
 from lab.faults.effects import Effect
 from lab.faults.table import FAULTS
 from lab.history.faults import InjectedFault
@@ -136,7 +137,9 @@ def _describe_kafkas_return(history: History, verdict: Verdict) -> str:
     # A synthetic log burst is named, so that its effects are not blamed on Kafka.
     burst = f", with {_describe_extra_lines(history)}" if _log_burst(history) else ""
     if verdict.backlog:
-        return f"Kafka was {verdict.backlog.describe()}. When it returned{burst},"
+        pause_s = verdict.backlog.pause_s
+        logs = f"the logs of {long_duration(verdict.backlog.written_s)}"
+        return f"When Kafka returned after {pause_s:.0f} s, with {logs} waiting{burst},"
 
     outage_s = verdict.link(KAFKA_LINK).peak or 0
     return f"When Kafka returned after {outage_s:.0f} s{burst},"

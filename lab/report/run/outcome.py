@@ -4,11 +4,29 @@ A verdict answers two questions. The first is what the platform did: it held, it
 is unknown. The second is whether the experiment expected this, so a collapse can be a pass.
 """
 
-from lab.checkers.links.link_numbers import DEPLOY_LINK, EVICTION_LINK, NODE_LOSS_LINK, VAULT_LINK
-from lab.checkers.verdict import Verdict
-from lab.report.lost_lines import with_lost_lines
-from lab.report.recovery_count import has_collapsed
+from collections.abc import Sequence
 
+from lab.checkers.links.link_numbers import (
+    BALANCER_LINK,
+    CONSUL_LINK,
+    DEPLOY_LINK,
+    EVICTION_LINK,
+    NODE_LOSS_LINK,
+    VAULT_LINK,
+)
+from lab.checkers.verdict import Verdict
+from lab.core.formatting import join_with_and
+from lab.report.lost_lines import has_lost_many_lines, with_lost_lines
+from lab.report.recovery_count import has_collapsed
+from lab.report.run.actions import follows_disruption
+
+_PART_BY_LINK = {
+    NODE_LOSS_LINK: "nodes",
+    CONSUL_LINK: "Consul",
+    VAULT_LINK: "Vault",
+    BALANCER_LINK: "the balancer",
+    DEPLOY_LINK: "deploys",
+}
 _VERB_BY_EXPECTED_VERDICT = {"held": "hold", "deviated": "fail"}
 _CLAUSE_BY_EXPECTED_AND_REAL_RECOVERY: dict[tuple[str | None, str | None], str] = {
     ("recovered", "not recovered"): "and the expected recovery did not come",
@@ -56,9 +74,35 @@ def _limits_outcome(verdict: Verdict) -> str:
     return f"broke {broken} of its {total} limits" if broken else f"kept its {total} limits"
 
 
-def headline(verdict: Verdict) -> str:
-    """Return the first line of a result, such as `The platform collapsed, as expected.`"""
-    return with_lost_lines(_describe_outcome(verdict), verdict)
+def headline(verdict: Verdict, fixes: Sequence[str] = ()) -> str:
+    """Return the first line of a result, such as `With rsyslog, the platform held, as expected.`
+
+    The headline of a collapse names what failed. It leaves out the few log lines that every
+    collapse loses with its pods.
+    """
+    text = _describe_outcome(verdict)
+    if fixes:
+        text = f"With {join_with_and(fixes)}, {text[0].lower()}{text[1:]}"
+
+    failed_parts = _failed_parts(verdict) if plain_outcome(verdict) == "collapsed" else []
+    if not failed_parts:
+        return with_lost_lines(text, verdict)
+
+    text = f"{text.removesuffix('.')}: {join_with_and(failed_parts)} failed."
+    return with_lost_lines(text, verdict) if has_lost_many_lines(verdict) else text
+
+
+def _failed_parts(verdict: Verdict) -> list[str]:
+    parts = {}
+    for link, part in _PART_BY_LINK.items():
+        result = verdict.link(link)
+        if result.status == "fired" and not follows_disruption(result, verdict.recovery):
+            parts[link] = part
+
+    # Link 8 also fires for a stale config that harms nobody, so it yields to clearer failures.
+    if VAULT_LINK in parts or DEPLOY_LINK in parts:
+        parts.pop(BALANCER_LINK, None)
+    return list(parts.values())
 
 
 def _describe_outcome(verdict: Verdict) -> str:

@@ -2,7 +2,7 @@
 
 Each subject, from Kafka to the deploys, has a row with a key figure and a curve or strips. A row is
 left out if the run did not measure its subject. The report, the live page and `lab diff` all draw
-the overview with `overview.html.j2`.
+the overview with `overview.html.j2`. Each action of an operator has a row above them.
 """
 
 from collections import Counter, defaultdict
@@ -12,15 +12,18 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any, Self
 
+from lab.checkers.actions import action_results
 from lab.checkers.consul_latency import worst_p99_chart
 from lab.checkers.incident_clock import KAFKA_RETURN, LAST_KAFKA_RETURN, IncidentClock
 from lab.checkers.limits import LimitResult
 from lab.checkers.links.deploys_failed import started_deploys
+from lab.checkers.links.gossip_churn import churn_share
 from lab.checkers.links.link_numbers import (
     BALANCER_LINK,
     CONSUL_LINK,
     EVICTION_LINK,
     FLOOD_LINK,
+    GOSSIP_LINK,
     NODE_LOSS_LINK,
     STARVATION_LINK,
     VAULT_LINK,
@@ -30,6 +33,10 @@ from lab.checkers.links.nodes_not_ready import ReadyInterval, ready_intervals
 from lab.checkers.links.table import LINKS
 from lab.checkers.links.vault_down import outage_periods_s
 from lab.checkers.log_backlog import total_backlog
+from lab.checkers.members import CHURN_WINDOW_S
+from lab.checkers.poison import PHANTOMS_MIN, was_poisoned
+from lab.checkers.quiet_nodes import quiet_nodes
+from lab.checkers.recovery import Recovery
 from lab.checkers.requests import RequestSummary
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -41,15 +48,17 @@ from lab.checkers.series import (
 )
 from lab.checkers.system_cpu import worst_share_over_time
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import NBSP, number, short_node
+from lab.core.formatting import NBSP, number, offset, pluralize, short_node
 from lab.experiments.limits import Limit
 from lab.history.history import History, Sample
 from lab.history.pod_changes import is_eviction
 from lab.report.key_figures import KeyFigures
+from lab.report.run.actions import action_title, actions_by_start, describe_pool_after
 from lab.report.run.chain import TimeAxis, incident_axis, run_time_axis, shaded_periods
 from lab.report.run.curves import Curve, ThresholdLine, latency_curve, linear_curve
 from lab.report.run.failover import find_failovers
 from lab.report.run.limit_curve import limit_curve
+from lab.report.run.realism import describe_realism
 from lab.report.run.request_bars import SlowRequests, request_bars, slow_latency_ms
 from lab.report.run.strips import (
     Period,
@@ -99,6 +108,8 @@ class Overview:
         until_s: the end of the run, or the present time of a run in progress.
         backlog_scale_bytes: the least top of the backlog's scale, so that two runs can share it.
         limits: the results of the experiment's limits, once the run is judged.
+        recovery: what followed an operator's actions, once the run is judged.
+        members_scale: the least top of the gossip's scale, so that two runs can share it.
     """
 
     history: History
@@ -109,6 +120,8 @@ class Overview:
     until_s: float
     backlog_scale_bytes: float = 0.0
     limits: Sequence[LimitResult] = ()
+    recovery: Recovery | None = None
+    members_scale: float = 0.0
 
     @classmethod
     def of_judged_run(cls, history: History, verdict: Verdict) -> Self:
@@ -123,6 +136,7 @@ class Overview:
             incident_axis(whole, times),
             whole.end_s,
             limits=verdict.limits,
+            recovery=verdict.recovery,
         )
 
     @cached_property
@@ -133,6 +147,7 @@ class Overview:
             self._logs_row(),
             self._cpu_row(),
             self._nodes_row(),
+            self._gossip_row(),
             self._consul_row(),
             self._vault_row(),
             self._backends_row(),
@@ -140,6 +155,22 @@ class Overview:
             self._deploys_row(),
         )
         return [row for row in rows if row]
+
+    @cached_property
+    def all_rows(self) -> list[Row]:
+        """Return the rows in the order in which they are drawn."""
+        return [*self._action_rows(), *self.limit_rows, *self.rows]
+
+    @cached_property
+    def realism(self) -> str:
+        """Return the line that says what was simulated and exaggerated."""
+        return describe_realism(self.history, self._times)
+
+    @cached_property
+    def action_xs(self) -> list[float]:
+        """Return where each action started, in percent."""
+        started = actions_by_start(action_results(self.history))
+        return [self.time.percent_at(started_s) for started_s, _ in started]
 
     @cached_property
     def limit_rows(self) -> list[Row]:
@@ -154,12 +185,13 @@ class Overview:
 
     @cached_property
     def periods(self) -> dict[str, list[dict[str, Any]]]:
-        """Return the periods of the faults, the actions and a synthetic log burst, by label."""
+        """Return the periods of the faults and of a synthetic log burst, by label."""
         has_burst = self.history.first_event("locust", profile="flood") is not None
         by_label = defaultdict(list)
         for period in shaded_periods(self.history, self._times, self.time):
-            # The backlog's curve shows any other flood.
-            if period["width"] > 0 and (has_burst or period["kind"] != "flood"):
+            # The backlog's curve shows any other flood, and an action has its own row.
+            is_shown = period["kind"] == "fault" or (has_burst and period["kind"] == "flood")
+            if period["width"] > 0 and is_shown:
                 by_label[period["label"]].append(period)
         return dict(by_label)
 
@@ -174,6 +206,25 @@ class Overview:
         """Return whether Kafka has returned at the zero of the axis."""
         is_zero_a_return = self.clock.event in {KAFKA_RETURN, LAST_KAFKA_RETURN}
         return is_zero_a_return and self.until_s >= self.clock.zero_s
+
+    def _action_rows(self) -> list[Row]:
+        rows = []
+        for started_s, action in actions_by_start(action_results(self.history)):
+            title = action_title(action)
+            end_s = max(action.ended_at_s or self.until_s, started_s + 1)
+            parts = period_parts([Period(started_s, end_s, State("action", title))], self.time)
+
+            pool = describe_pool_after(self.links, started_s) if self.recovery else None
+            remark = f"{title}; {pool}" if pool else title
+            strip = Strip("", parts, remark, self.time.percent_at(started_s))
+            when = offset(started_s - self.clock.zero_s)
+            row = Row("action", f"Operator's action at {when}", strips=[strip])
+
+            if self.recovery and action.status != "effective":
+                rows.append(replace(row, figure="no visible effect", is_slow=True))
+            else:
+                rows.append(_with_outcome(row, started_s, self.recovery))
+        return rows
 
     def _failover_rows(self) -> list[Row]:
         rows = []
@@ -245,6 +296,8 @@ class Overview:
             return replace(row, note="; ".join(notes), strips=self._node_strips(by_node))
 
         counts = self._not_ready_counts(by_node)
+        if quiet := quiet_nodes(self.history):
+            notes.append(f"{len(quiet):,} had no backlog")
         if lost:
             notes.insert(0, f"up to {peak_value(counts):,.0f} at once")
         title = f"Nodes NotReady, of {len(by_node):,}"
@@ -260,10 +313,11 @@ class Overview:
 
         strips = []
         evicted = State("evicted", "pods evicted")
+        quiet = quiet_nodes(self.history)
         for node in sorted(by_node, key=_node_order):
             parts = period_parts(map(_node_period, by_node[node]), self.time)
             parts += moment_parts(evicted_s[node].values(), evicted, self.time)
-            strips.append(Strip(short_node(node), parts))
+            strips.append(Strip(short_node(node), parts, "no backlog" if node in quiet else ""))
         return strips
 
     def _not_ready_counts(self, by_node: dict[str, list[ReadyInterval]]) -> list[Sample]:
@@ -281,6 +335,47 @@ class Overview:
             count += change_at[begin_s]
             corners += [Sample(begin_s, count), Sample(end_s, count)]
         return corners
+
+    def _gossip_row(self) -> Row | None:
+        """Show the simulated members and the stale ones, or else the churn of the real members."""
+        came = self._on_axis(self.history.samples("stand_in_members_total"))
+        came_count = round(peak_value(came) or 0)
+        if not came or (not came_count and self._has_fired(GOSSIP_LINK)):
+            return self._churn_row()
+
+        # The scale reaches the threshold, so that a few stale members look like no poison.
+        stale = self._on_axis(self.history.samples("gossip_phantoms", "pool"))
+        top = max(came_count, peak_value(stale) or 0, PHANTOMS_MIN, self.members_scale)
+        curve = replace(
+            linear_curve(stale, self.time, "bad", "", top),
+            context=linear_curve(came, self.time, "soft", "", top),
+            labels=("stale", "simulated"),
+        )
+        note = f"{pluralize(came_count, 'simulated member')} came"
+        row = Row("gossip", "Consul's gossip pool", note=note, curve=curve)
+
+        gossip = self._result(GOSSIP_LINK)
+        if gossip is None or gossip.status not in ("fired", "quiet"):
+            return row
+        if not was_poisoned(gossip):
+            return replace(row, figure="not poisoned")
+        figure = pluralize(gossip.evidence["phantoms_peak"], "stale member")
+        return replace(row, figure=figure, is_bad=True)
+
+    def _churn_row(self) -> Row | None:
+        shares = self._on_axis(churn_share(self.history, self._times)) if self._times else []
+        peak_share = peak_value(shares)
+        if peak_share is None:
+            return None
+
+        curve = linear_curve(shares, self.time, "bad", "share", top=max(peak_share, 1))
+        row = Row("gossip", f"Gossip members changed in {CHURN_WINDOW_S} s", curve=curve)
+
+        gossip = self._result(GOSSIP_LINK)
+        if gossip is None or gossip.status not in ("fired", "quiet"):
+            return row
+        figure = f"up to {number(peak_share, 'share')}" if peak_share else "none"
+        return replace(row, figure=figure, is_bad=gossip.status == "fired")
 
     def _backends_row(self) -> Row | None:
         """Show the pods that answer, which Kubernetes cannot count on a NotReady node."""
@@ -424,6 +519,21 @@ class Overview:
 
     def _strip(self, periods: Sequence[Period], label: str = "") -> Strip:
         return Strip(label, period_parts(periods, self.time))
+
+
+def _with_outcome(row: Row, started_s: float, recovery: Recovery | None) -> Row:
+    """Give an action's row what became of the platform, counted from the action's start."""
+    if recovery is None:
+        return replace(row, figure="started")
+    if recovery.status == "not recovered":
+        return replace(row, figure="did not recover", is_bad=True)
+    if recovery.after_s is None:
+        return replace(row, figure="may have recovered", is_slow=True)
+
+    later_s = recovery.counted_from_s + recovery.after_s - started_s
+    if later_s <= 0:
+        return replace(row, figure="was already steady")
+    return replace(row, figure=f"recovered {later_s:.0f}{NBSP}s later")
 
 
 def _kafka_state(answer_ms: float | None) -> State:

@@ -5,7 +5,6 @@ progress gets the same page, without the parts that need a verdict. The page has
 *whole* run for the charts, and the *focus* on the incident for the overview and the chain.
 """
 
-import base64
 import zlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
@@ -21,6 +20,7 @@ from lab.checkers.verdict import Verdict
 from lab.history.history import Event, History
 from lab.report import fix_effect
 from lab.report.fix_effect import FixEffect
+from lab.report.folder import name_fixes, name_run
 from lab.report.panels import SUBJECTS, Panel, build_panels, legend_rows, split_off_zero_panels
 from lab.report.run import chain, clusters, kube_log, machine, shippers, tables, why
 from lab.report.run.board import link_rows, status_board_context
@@ -30,7 +30,7 @@ from lab.report.run.extra_sentences import extra_sentences
 from lab.report.run.failure import failure_reasons, with_link_title
 from lab.report.run.outcome import headline, plain_outcome
 from lab.report.run.overview import Overview
-from lab.report.run.overview_image import render_overview_svg
+from lab.report.run.overview_image import embed_overview_svg
 from lab.report.run.pod_moves_figure import pod_moves_context
 from lab.report.run.response import buttons_context, recovery_context
 from lab.report.run.sentence import reason_instead_of_summary, summary_below_headline
@@ -84,7 +84,7 @@ def render_report(
         clock=clock,
         timeline=timeline,
         overview=overview,
-        image_url=_svg_url(render_overview_svg(overview, verdict)),
+        image=embed_overview_svg(overview, verdict),
         link_list=link_rows(verdict.links, clock),
         shippers=shippers.shipper_rows(verdict.shippers, whole),
         deployment_notes=shippers.deployment_notes(history),
@@ -108,10 +108,6 @@ def render_report(
     )
 
 
-def _svg_url(svg: str) -> str:
-    return f"data:image/svg+xml;base64,{base64.b64encode(svg.encode()).decode()}"
-
-
 def _text_context(history: History, verdict: Verdict) -> dict[str, Any]:
     """Return the template variables that tell the result in words."""
     top_reasons = failure_reasons(verdict)[:TOP_REASONS_MAX]
@@ -120,17 +116,18 @@ def _text_context(history: History, verdict: Verdict) -> dict[str, Any]:
         top_reasons.insert(0, first_reason)
     reasons = [reason for reason in verdict.reasons if reason not in top_reasons]
 
+    summary = summary_below_headline(history, verdict)
     stopped_early = was_stopped_early(history)
     is_still_down = verdict.metastable.verdict and verdict.metastable.recovered_at_s is None
     return {
-        "headline": headline(verdict),
-        "outcome": plain_outcome(verdict),
-        "sentence": summary_below_headline(history, verdict),
+        "headline": headline(verdict, name_fixes(history.header.fields)),
+        "page_title": f"{name_run(history.header.fields)}: {plain_outcome(verdict)}",
+        "sentence": summary.text,
         "top_reasons": [with_link_title(reason, verdict) for reason in top_reasons],
         "reasons": [reason for reason in reasons if not _is_in_a_table(reason)],
         "stopped_early": stopped_early,
         "stayed_down": is_still_down and not stopped_early,
-        "extra_sentences": extra_sentences(verdict),
+        "extra_sentences": list(filter(None, [summary.details, *extra_sentences(verdict)])),
         "suggestions": fix_effect.suggested_commands(verdict, simulated=history.is_simulated),
         "advice_page": fix_effect.ADVICE_PAGE,
         "machine": machine.describe_machine(history),
@@ -294,7 +291,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],
         overview=run.overview,
-        image_url=None,
+        image=None,
         subjects=SUBJECTS,
         zero_sentences={},
         event_marks=None,

@@ -16,6 +16,7 @@ from lab.core.formatting import offset, pluralize, unwrap
 from lab.faults.operator_action import TIMING_FIELDS
 from lab.faults.table import OPERATOR_ACTIONS
 from lab.history.history import History
+from lab.report.run.actions import action_title, name_first_action
 
 RUNBOOK_FILE = "runbook.yaml"
 RUNBOOK_START_LINKS = (4, 3, 2, 1, 0)
@@ -27,10 +28,10 @@ def describe_outcome(recovery: Recovery) -> str:
     """Return a clause such as "recovered 42 s after the first action"."""
     if recovery.after_s == 0:
         if recovery.has_acted:
-            return "was already steady at the first action"
+            return f"was already steady at {name_first_action(recovery)}"
         return "was already steady when the last fault was healed"
 
-    origin = "the first action" if recovery.has_acted else "the last fault was healed"
+    origin = name_first_action(recovery) if recovery.has_acted else "the last fault was healed"
     if recovery.after_s is not None:
         return f"recovered {recovery.after_s:.0f} s after {origin}"
     if recovery.status == "not recovered":
@@ -43,7 +44,7 @@ def describe_recovery(recovery: Recovery) -> str:
     if recovery.has_acted:  # The summary has already given the time.
         status = "possibly recovered" if recovery.status == "unknown" else recovery.status
         sentences = [f"The platform counts as {status}, because {recovery.reason}."]
-        period = "After the first action"
+        period = f"After {name_first_action(recovery)}"
     else:
         sentences = [f"The platform {describe_outcome(recovery)}: {recovery.reason}."]
         period = "In that time"
@@ -88,7 +89,7 @@ def _action_row(action: ActionResult, recovery: Recovery) -> dict[str, str]:
     is_still_in_place = action.started_at_s is not None and action.ended_at_s is None
     ended = "end of the run" if is_still_in_place else _format_time(action.ended_at_s, recovery)
     return {
-        "action": action.action,
+        "action": action_title(action),
         "by": "hand" if action.step is None else "runbook",
         "started": _format_time(action.started_at_s, recovery),
         "ended": ended,

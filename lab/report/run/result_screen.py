@@ -99,7 +99,7 @@ class ResultScreen:
     def _summary(self) -> list[str]:
         if self._link_effects() and self.verdict.verdict == "held":
             return []  # The conclusion has said it all.
-        summary = summary_below_headline(self.history, self.verdict)
+        summary = summary_below_headline(self.history, self.verdict).text
         return self._wrap(summary, hang=0) if summary else []
 
     def _brief_evidence(self) -> list[str]:

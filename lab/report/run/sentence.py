@@ -1,12 +1,12 @@
 """Writes the summary of a run, which tells the incident from its trigger to its outcome.
 
-A cascade gets one sentence on the cluster, and one on the *services*: Consul and what depends on
-it. The links that fired supply the clauses, `opening` the trigger, and `ending` the recovery. The
-summary tells what was measured, and then which results a *doubt* (another possible explanation)
-makes uncertain. Optional sentences carry their own space, so that the parts can be concatenated.
+A cascade gets one sentence on the cluster, one on any simulated gossip members, and one on the
+*services*: Consul and what depends on it. The links that fired supply the clauses, `opening` the
+trigger, and `ending` the recovery. The summary tells what was measured, and then which results a
+*doubt* (another possible explanation) makes uncertain. `five_sentences` chooses what fits.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
 from lab.checkers.incident_clock import IncidentClock
@@ -24,7 +24,7 @@ from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.node_starved import kept_cpu_share
 from lab.checkers.links.table import LINKS
 from lab.checkers.node_losses import find_node_losses
-from lab.checkers.poison import was_poisoned
+from lab.checkers.poison import first_arrival_at_s, was_poisoned
 from lab.checkers.quiet_nodes import describe_cause, read_quiet_losses
 from lab.checkers.result import LinkResult
 from lab.checkers.run_times import RunTimes
@@ -42,17 +42,20 @@ from lab.history.pod_changes import (
     update_periods_s,
 )
 from lab.report.key_figures import KeyFigures
+from lab.report.run.actions import first_disruption_s
 from lab.report.run.clusters import describe_blast_radius
-from lab.report.run.ending import recovery_clause
+from lab.report.run.ending import recovery_clause, response_sentence
 from lab.report.run.evicted_pods import describe_evicted_pods
 from lab.report.run.failover import FAILOVER_EFFECTS, find_failovers
+from lab.report.run.five_sentences import Rank, Sentence, Summary, choose_sentences, ranked
 from lab.report.run.opening import describe_trigger, first_trigger_s
 from lab.report.run.pod_moves import summarize_injected_loss
-from lab.report.run.response import describe_outcome
 from lab.report.run.shippers import describe_missing_lines
 
 SUMMARY_WORDS_MAX = 32
 """The sentence on the cluster has at most this many words, without its outcome."""
+BACKLOG_WORDS = 10
+"""It has this many more if its opening gives the size of the backlog."""
 REASON_WORDS_MAX = 23
 LINK_PRIORITY = (NODE_LOSS_LINK, EVICTION_LINK, STARVATION_LINK, GOSSIP_LINK)
 """The sentence on the cluster names as many links as fit, in this order of importance."""
@@ -61,23 +64,35 @@ SERVICE_LINKS = (CONSUL_LINK, VAULT_LINK, BALANCER_LINK, DEPLOY_LINK)
 
 
 def summarize_run(history: History, verdict: Verdict) -> str:
-    """Return the summary. The shippers come first, unless nodes were lost or pods evicted."""
-    events = f"{_describe_events(history, verdict)} {_describe_certainty(verdict)}".rstrip()
+    """Return the summary, which has at most five sentences."""
+    return tell_run(history, verdict).text
+
+
+def tell_run(history: History, verdict: Verdict) -> Summary:
+    """Return the summary and its details. The shippers come first, unless the cluster failed."""
+    certainty = ranked(_describe_certainty(verdict), Rank.ESSENTIAL, Rank.CONTEXT)
+    events = _describe_events(history, verdict) + certainty
     if verdict.evidence.blast_radius and verdict.verdict != "unknown":
-        return f"{describe_blast_radius(verdict.evidence.blast_radius)} {events}"
+        radius = describe_blast_radius(verdict.evidence.blast_radius)
+        return choose_sentences(ranked(radius, Rank.ESSENTIAL, Rank.STORY) + events)
+
+    shippers_rank = Rank.ESSENTIAL if verdict.has_missing_lines else Rank.CONTEXT
+    shippers = ranked(describe_missing_lines(verdict.shippers), shippers_rank, Rank.DETAIL)
+    if any(verdict.link(link).status == "fired" for link in (NODE_LOSS_LINK, EVICTION_LINK)):
+        summary = choose_sentences(events + shippers)
+    else:
+        summary = choose_sentences(shippers + events)
 
     label = "Simulated: " if history.is_simulated else ""
-    shippers = describe_missing_lines(verdict.shippers)
-    if any(verdict.link(link).status == "fired" for link in (NODE_LOSS_LINK, EVICTION_LINK)):
-        return f"{label}{events} {shippers}".rstrip()
-    return f"{label}{shippers}{events}"
+    return Summary(label + summary.text, summary.details)
 
 
-def summary_below_headline(history: History, verdict: Verdict) -> str:
+def summary_below_headline(history: History, verdict: Verdict) -> Summary:
     """Return the summary without the reason for a missing verdict, which is shown beside it."""
     if reason_instead_of_summary(history, verdict) is None:
-        return summarize_run(history, verdict)
-    return f"{describe_missing_lines(verdict.shippers)}{_describe_certainty(verdict)}".strip()
+        return tell_run(history, verdict)
+    text = f"{describe_missing_lines(verdict.shippers)}{_describe_certainty(verdict)}"
+    return choose_sentences(ranked(text, Rank.ESSENTIAL))
 
 
 def reason_instead_of_summary(history: History, verdict: Verdict) -> str | None:
@@ -134,31 +149,40 @@ def _standing_results(verdict: Verdict) -> list[str]:
     return clauses
 
 
-def _describe_events(history: History, verdict: Verdict) -> str:
+def _describe_events(history: History, verdict: Verdict) -> list[Sentence]:
     """Tell what was measured, whether or not a doubt could explain it."""
     times = RunTimes.from_history(history)
     reason = reason_instead_of_summary(history, verdict)
     if times is None or reason:
-        return f"This run cannot be judged: {_shorten_reason(reason or '')}."
+        text = f"This run cannot be judged: {_shorten_reason(reason or '')}."
+        return [Sentence(text, Rank.ESSENTIAL)]
 
     verdict = verdict.as_measured()
     losses = find_node_losses(history) if _has_injected_nodes(verdict) else []
     judged = [change for change in find_pod_changes(history) if times.is_judged(change.event.at_s)]
     changes = [change for change in judged if change.cause in ("update", "outside")]
+    response = ranked(response_sentence(history, verdict), Rank.ESSENTIAL)
 
     if failovers := find_failovers(history, times.end_s):
-        effects = " ".join(failover.sentences for failover in failovers)
-        effects += _describe_side_effects(history, times, verdict)
+        effects = []
+        for failover in failovers:
+            effects += ranked(failover.sentences, Rank.STORY, Rank.CONTEXT)
+        effects += _describe_side_effects(history, times, verdict) + response
     elif any(loss.is_injected for loss in losses):
-        effects = f"{summarize_injected_loss(losses)}{recovery_clause(history, verdict)}."
-        effects += _as_sentence(_service_clauses(verdict, times))
+        moves = f"{summarize_injected_loss(losses)}{recovery_clause(history, verdict)}."
+        effects = ranked(moves + _as_sentence(_service_clauses(verdict, times)), Rank.STORY)
+        effects += response
     elif _links_with_status(verdict.links, "fired"):
-        effects = _describe_cascade(history, times, verdict, changes)
-        effects += _describe_users_requests(verdict) + _describe_open_harm(history, times, verdict)
+        effects = _describe_cascade(history, times, verdict, changes) + response
+        effects += ranked(_describe_users_p99(verdict), Rank.DETAIL)
+        effects += ranked(_describe_open_harm(history, times, verdict), Rank.CONTEXT)
     else:
-        effects = _describe_no_effect(history, times, verdict)
-        effects += _as_sentence(_service_clauses(verdict, times))
-    return _describe_measured_faults(history) + _describe_pod_changes(history, changes) + effects
+        calm = _describe_no_effect(history, times, verdict)
+        effects = ranked(calm + _as_sentence(_service_clauses(verdict, times)), Rank.STORY)
+        effects += response
+
+    faults = _describe_measured_faults(history) + _describe_pod_changes(history, changes)
+    return ranked(faults, Rank.STORY) + effects
 
 
 def _describe_measured_faults(history: History) -> str:
@@ -190,7 +214,7 @@ def _describe_pod_changes(history: History, changes: Sequence[PodChange]) -> str
     return f"{text}Something other than the lab {verb} {pluralize(max(deleted, created), 'pod')}. "
 
 
-def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> str:
+def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) -> list[Sentence]:
     """Tell what happened besides a failover: other faults, other links, and the requests."""
     # The summary has already told the failovers, the updates, and what faults have measured.
     told_effects = {*FAILOVER_EFFECTS, Effect.PODS_UPDATED}
@@ -209,12 +233,13 @@ def _describe_side_effects(history: History, times: RunTimes, verdict: Verdict) 
     figures = KeyFigures.from_verdict(verdict)
     if figures.requests_failed == 0:
         services.append(f"none of {figures.requests:,} user requests failed")
-    return text + _as_sentence(services, recovery_clause(history, verdict))
+    last = _as_sentence(services, recovery_clause(history, verdict))
+    return ranked(text, Rank.STORY) + ranked(last, Rank.ESSENTIAL)
 
 
 def _describe_cascade(
     history: History, times: RunTimes, verdict: Verdict, changes: Sequence[PodChange]
-) -> str:
+) -> list[Sentence]:
     """Say what came before the first effect, which links fired, and how the run ended."""
     clauses = _clauses_by_fired_link(verdict.links, times)
     failed_s = first_failure_s([result for result in verdict.links if result.status == "fired"])
@@ -236,33 +261,70 @@ def _describe_cascade(
     changes_s = [change.event.at_s for change in changes]
     opening = describe_trigger(history, verdict, times, first_effect_s, changes_s)
 
-    if failed_s is not None:
+    if failed_s is not None or (verdict.recovery and verdict.recovery.has_acted):
         outcome = recovery_clause(history, verdict)
-    elif verdict.recovery is not None and verdict.recovery.has_acted:
-        outcome = f"; the system {describe_outcome(verdict.recovery)}"
     else:
         outcome = f"; {_describe_other_links(verdict, 'nothing else failed')}" if clauses else ""
 
-    # A poisoned pool explains the services' failures, so it is never left out.
-    poison = ""
-    if GOSSIP_LINK in clauses and was_poisoned(verdict.link(GOSSIP_LINK)):
-        poison = _as_sentence([clauses.pop(GOSSIP_LINK)])
+    pods = ""
+    if EVICTION_LINK in clauses:
+        disruption_s = first_disruption_s(verdict.recovery)
+        pods = describe_evicted_pods(history, verdict.link(EVICTION_LINK), disruption_s)
 
-    _, _, start_of_sentence = opening.rpartition(". ")
-    room = SUMMARY_WORDS_MAX - len(start_of_sentence.split())
+    gossip, gossip_links = _describe_gossip(history, verdict, clauses)
+    clauses = {link: clause for link, clause in clauses.items() if link not in gossip_links}
+    middle = [
+        *ranked(pods, Rank.ASIDE if gossip else Rank.DETAIL),
+        *ranked(gossip, Rank.STORY),
+        *ranked(_describe_quiet_nodes(history, verdict), Rank.CONTEXT),
+    ]
+
+    room = SUMMARY_WORDS_MAX - len(opening.split()) + (BACKLOG_WORDS if verdict.backlog else 0)
     cluster = join_with_and(_cluster_clauses_that_fit(clauses, room))
-    evictions = verdict.link(EVICTION_LINK)
-    pods = describe_evicted_pods(history, evictions) if EVICTION_LINK in clauses else ""
-    details = pods + _describe_quiet_nodes(history, verdict) + poison
-    services = _service_clauses(verdict, times)
+    services = join_with_and(_service_clauses(verdict, times, told_links=gossip_links))
+    services = _with_unharmed_users(services, verdict)
 
     # The outcome ends the last sentence that names a link that fired.
-    if clauses.keys().isdisjoint(SERVICE_LINKS):
+    if not cluster and not clauses.keys().isdisjoint(SERVICE_LINKS):
+        return [Sentence(f"{opening} {services}{outcome}.", Rank.ESSENTIAL), *middle]
+    if gossip_links.union(clauses).isdisjoint(SERVICE_LINKS) or not services:
         cluster = cluster or _describe_other_links(verdict, "nothing failed")
-        return f"{opening} {cluster}{outcome}.{details}{_as_sentence(services)}"
-    if not cluster:
-        return f"{opening} {join_with_and(services)}{outcome}."
-    return f"{opening} {cluster}.{details}{_as_sentence(services, outcome)}"
+        first = Sentence(f"{opening} {cluster}{outcome}.", Rank.ESSENTIAL)
+        return [first, *middle, *ranked(_as_sentence([services]), Rank.STORY)]
+
+    first = Sentence(f"{opening} {cluster}.", Rank.ESSENTIAL)
+    return [first, *middle, *ranked(_as_sentence([services], outcome), Rank.ESSENTIAL)]
+
+
+def _describe_gossip(
+    history: History, verdict: Verdict, clauses: Mapping[int, str]
+) -> tuple[str, set[int]]:
+    """Return a sentence on the simulated members and on what followed them, and the links in it.
+
+    Consul can be slow before its pool counts as poisoned, so the clauses are in order of time.
+    """
+    arrival_s = first_arrival_at_s(history)
+    gossip = verdict.link(GOSSIP_LINK)
+    members = gossip.evidence.get("stand_in_members")
+
+    # If the cluster stayed up, the first sentence has nothing else to tell, and takes these links.
+    has_cluster_failed = NODE_LOSS_LINK in clauses or EVICTION_LINK in clauses
+    if arrival_s is None or not members or not has_cluster_failed:
+        return "", set()
+
+    times_s = {}
+    if GOSSIP_LINK in clauses and was_poisoned(gossip):
+        times_s[GOSSIP_LINK] = gossip.evidence["poisoned_at_s"]
+    slow_s = verdict.link(CONSUL_LINK).fired_at_s
+    if CONSUL_LINK in clauses and slow_s is not None and slow_s >= arrival_s:
+        times_s[CONSUL_LINK] = slow_s
+
+    since = offset(arrival_s - IncidentClock.from_history(history).zero_s)
+    sentence = f"From {since} on, {pluralize(members, 'simulated gossip member')} came and went"
+    effects = [clauses[link] for link in sorted(times_s, key=times_s.__getitem__)]
+    if effects:
+        sentence += f"; {', and '.join(effects)}"
+    return f"{sentence}.", set(times_s)
 
 
 def _describe_quiet_nodes(history: History, verdict: Verdict) -> str:
@@ -287,11 +349,11 @@ def _describe_quiet_nodes(history: History, verdict: Verdict) -> str:
 def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str]:
     """Return the most important clauses that fit into `room` words, in the order of the chain."""
     # Links that a user has added come first.
-    ranked = [link for link in clauses if link not in (*LINK_PRIORITY, *SERVICE_LINKS)]
-    ranked += [link for link in LINK_PRIORITY if link in clauses]
+    by_priority = [link for link in clauses if link not in (*LINK_PRIORITY, *SERVICE_LINKS)]
+    by_priority += [link for link in LINK_PRIORITY if link in clauses]
 
     chosen: list[int] = []
-    for link in ranked:
+    for link in by_priority:
         words = len(clauses[link].split())
         if words <= room or not chosen:
             chosen.append(link)
@@ -299,7 +361,9 @@ def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str
     return [clauses[link] for link in sorted(chosen)]
 
 
-def _service_clauses(verdict: Verdict, times: RunTimes) -> list[str]:
+def _service_clauses(
+    verdict: Verdict, times: RunTimes, told_links: Collection[int] = ()
+) -> list[str]:
     """Return the clauses on Consul's latency, and on the services and requests that failed."""
     by_link = _clauses_by_fired_link(map(verdict.link, SERVICE_LINKS), times)
     if VAULT_LINK in by_link or DEPLOY_LINK in by_link:
@@ -313,24 +377,39 @@ def _service_clauses(verdict: Verdict, times: RunTimes) -> list[str]:
             f"Consul's p99 stayed below its threshold ({steady} before, at most {peak} after)"
         )
 
-    clauses = [by_link[link] for link in sorted(by_link)]
+    clauses = [by_link[link] for link in sorted(by_link) if link not in told_links]
     if figures.requests_failed:
-        clauses.append(f"{figures.requests_failed:,} of {figures.requests:,} user requests failed")
+        failures = f"{figures.requests_failed:,} of {figures.requests:,} user requests failed"
+        clauses.append(failures + _describe_failures_after_action(verdict, figures.requests_failed))
     return clauses
 
 
-def _describe_users_requests(verdict: Verdict) -> str:
-    """Return a sentence on the users, if the platform failed but answered nearly all of them."""
+def _describe_failures_after_action(verdict: Verdict, failed: int) -> str:
+    """Say how many of the failed requests came after an action, whose price they may be."""
+    recovery = verdict.recovery
+    if recovery is None or not recovery.has_acted or not recovery.requests_failed:
+        return ""
+    how_many = "all" if recovery.requests_failed == failed else f"{recovery.requests_failed:,}"
+    return f" ({how_many} of them after the operator had acted)"
+
+
+def _with_unharmed_users(services: str, verdict: Verdict) -> str:
+    """Add to the clauses on the services that no request failed, if the platform did fail."""
+    figures = KeyFigures.from_verdict(verdict)
+    if not figures.requests or figures.requests_failed or first_failure_s(verdict.links) is None:
+        return services
+    users = f"none of {figures.requests:,} user requests failed"
+    return f"{services}; {users}" if services else users
+
+
+def _describe_users_p99(verdict: Verdict) -> str:
+    """Return a sentence on the users' latency, if the platform failed but answered nearly all."""
     figures = KeyFigures.from_verdict(verdict)
     if not figures.requests or first_failure_s(verdict.links) is None:
         return ""
     if 100 * (figures.requests_failed or 0) >= figures.requests:
         return ""  # A failed request counts as a time-out, so the p99 would only repeat them.
-
-    p99 = figures.describe_users_p99()
-    if figures.requests_failed:  # The sentence on the services has their number.
-        return f" The users' p99 was {p99}."
-    return f" None of {figures.requests:,} user requests failed; their p99 was {p99}."
+    return f"The users' p99 was {figures.describe_users_p99()}."
 
 
 def _describe_open_harm(history: History, times: RunTimes, verdict: Verdict) -> str:

@@ -48,10 +48,15 @@ class StripPart:
 
 @dataclass(frozen=True, slots=True)
 class Strip:
-    """Holds one labelled bar. Later parts are drawn over earlier ones."""
+    """Holds one labelled bar. Later parts are drawn over earlier ones.
+
+    The `remark` is written into the bar. It begins at `remark_x` percent, or earlier if it must.
+    """
 
     label: str
     parts: list[StripPart]
+    remark: str = ""
+    remark_x: float = 0.0
 
 
 VAULT_STATES_BY_STATUS: dict[float | None, State] = {

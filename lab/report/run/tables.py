@@ -60,7 +60,7 @@ def format_peak(result: LinkResult) -> str:
 
 
 def log_line_shares(verdict: Verdict) -> list[dict[str, Any]]:
-    """Return where the log lines went, each fate with its count and its width in percent."""
+    """Return where the log lines went, each fate with its count, share and width in percent."""
     logs = verdict.logs
     if logs is None:
         return []
@@ -74,10 +74,12 @@ def log_line_shares(verdict: Verdict) -> list[dict[str, Any]]:
     fates.append(("unaccounted", logs.unaccounted, "ink"))
 
     total = max(1, sum(count for _, count, _ in fates))
-    return [
-        {"label": label, "count": count, "tone": tone, "width": round(100 * count / total, 3)}
-        for label, count, tone in fates
-    ]
+    rows = []
+    for label, count, tone in fates:
+        width = round(100 * count / total, 3)
+        share = number(count / max(1, logs.written), "share")  # The headline has the same figure.
+        rows.append({"label": label, "count": count, "tone": tone, "width": width, "share": share})
+    return rows
 
 
 def settings_by_group(history: History) -> list[tuple[str, Settings]]:

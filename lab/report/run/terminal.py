@@ -40,10 +40,7 @@ def result_lines(history: History, verdict: Verdict) -> Iterator[str]:
 
 def detail_lines(history: History, verdict: Verdict) -> Iterator[str]:
     """Yield the summary and all of the evidence."""
-    summary = summary_below_headline(history, verdict)
-    if summary:
-        yield summary
-
+    yield from filter(None, summary_below_headline(history, verdict))
     yield from extra_sentences(verdict)
     yield from shipper_text_table(verdict.shippers)
     yield from link_lines(verdict, IncidentClock.from_history(history))

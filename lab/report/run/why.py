@@ -5,6 +5,7 @@ the cause is the latest earlier event on the same object (`lab.history.causes`),
 not proven. If that is Kafka's return, the log lines that waited for Kafka are named in between.
 A quiet node has no long backlog, so the causes of its loss end at whatever took its CPU.
 To explain a link, the search starts at its *evidence*: the first event that shows the link.
+Evictions reach Consul through the simulated members that they bring, so those are named in between.
 """
 
 import bisect
@@ -13,7 +14,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from lab.checkers.incident_clock import IncidentClock
-from lab.checkers.links.link_numbers import STARVATION_LINK
+from lab.checkers.links.link_numbers import (
+    CONSUL_LINK,
+    DEPLOY_LINK,
+    EVICTION_LINK,
+    GOSSIP_LINK,
+    STARVATION_LINK,
+    VAULT_LINK,
+)
 from lab.checkers.links.log_flood import broker_heal_events
 from lab.checkers.links.table import LINKS
 from lab.checkers.log_backlog import BACKLOG_BYTES_MIN
@@ -32,9 +40,11 @@ from lab.checkers.verdict import Verdict
 from lab.core.errors import Refused
 from lab.core.formatting import offset, seconds, short_node
 from lab.core.screen import shorten
+from lab.experiments.links import METASTABLE_LINK
 from lab.history.history import Event, History
 from lab.history.planned_losses import find_planned_losses
 from lab.report.events import describe_event
+from lab.report.run.actions import first_disruption_s, follows_disruption
 from lab.report.run.chain import name_preceding_link
 from lab.report.run.pod_moves import describe_losses
 
@@ -44,6 +54,9 @@ EVIDENCE_DELAY_S_MAX = 30.0
 """A link's evidence comes at most this long after it fired: 3 intervals of the slowest probe."""
 TIME_TOLERANCE_S = 1e-3
 BACKLOG_SERIES = "log_backlog_bytes"
+MEMBERS_SERIES = "stand_in_members_total"
+LINKS_OF_CONSUL = (GOSSIP_LINK, CONSUL_LINK, VAULT_LINK, DEPLOY_LINK)
+"""These links show trouble in Consul, or in a service that waits for Consul."""
 LAB_EVENT_KINDS = {"run", "phase", "step", "fault", "action", "locust"}
 OBJECT_FIELD_BY_KIND = {
     "node": "node",
@@ -135,6 +148,10 @@ def explain_link(history: History, verdict: Verdict, number: int) -> Explanation
         answer += f", {relation} {cause_name} ({cause.title})"
         # Link 10 is judged from the other links, so it needs the evidence of its cause.
         evidence = evidence or _find_evidence(history, cause)
+    if _find_disruption(history, verdict, result):
+        answer += ", once the operator had begun to delete pods"
+    elif _find_members(history, result):
+        answer += ", once simulated members had come"
     answer += f": {result.reason}"
     if not evidence:
         return Explanation(question, f"{answer}. No event of the history shows it.", ())
@@ -270,6 +287,16 @@ def _path_through_links(
 
     If they jump straight to a step of the lab, follow the link that preceded this one instead.
     """
+    if action := _find_disruption(history, verdict, result):
+        return [evidence, action]
+
+    if members := _find_members(history, result):
+        evictions = verdict.link(EVICTION_LINK)
+        eviction = _find_evidence(history, evictions)
+        if eviction is None or eviction.seq > members.seq:  # The experiment itself sent them.
+            return [evidence, *cause_chain(history, members)]
+        return [evidence, members, *_path_through_links(history, verdict, evictions, eviction)]
+
     path = cause_chain(history, evidence)
     jumps_to_lab = all(cause.kind in LAB_EVENT_KINDS for cause in path[1:])
     if (
@@ -286,6 +313,26 @@ def _path_through_links(
 
     earlier_path = _path_through_links(history, verdict, preceding, earlier_evidence)
     return earlier_path if earlier_evidence is evidence else [evidence, *earlier_path]
+
+
+def _find_members(history: History, result: LinkResult) -> Event | None:
+    """Return the last count of simulated members before a link, if they are its nearest cause."""
+    has_nearer_cause = result.after not in (None, EVICTION_LINK)
+    if result.link not in LINKS_OF_CONSUL or has_nearer_cause or result.fired_at_s is None:
+        return None
+
+    earlier = (event for event in reversed(history.events) if event.at_s < result.fired_at_s)
+    count = _first_sample(earlier, MEMBERS_SERIES, "pool")
+    return count if count and count["value"] else None
+
+
+def _find_disruption(history: History, verdict: Verdict, result: LinkResult) -> Event | None:
+    """Return the start of an action that deletes pods, if the link only fired after it."""
+    if result.link == METASTABLE_LINK or not follows_disruption(result, verdict.recovery):
+        return None  # Link 10 dates from the end of a wait, and not from a failure.
+
+    started_s = first_disruption_s(verdict.recovery)
+    return next(event for event in history.events_of("action") if event.at_s == started_s)
 
 
 def _find_evidence(history: History, result: LinkResult) -> Event | None:

@@ -40,7 +40,7 @@ def test_members_that_come_and_go_are_no_failure_by_themselves(harmless):
     result = with_stand_in(baseline(), **harmless).link(5)
     assert result.status == "quiet"
     assert result.reason.startswith("the pool was not poisoned")
-    assert "4,000 members of the stand-in came and went" in result.reason
+    assert "4,000 simulated members came and went" in result.reason
 
 
 def test_a_pool_that_stays_poisoned_fires_links_5_and_10():
@@ -49,7 +49,7 @@ def test_a_pool_that_stays_poisoned_fires_links_5_and_10():
 
     assert (gossip.status, gossip.fired_at_s, gossip.after) == ("fired", 155, 4)
     assert (gossip.peak, gossip.unit, gossip.recovered_at_s) == (3000, "members", None)
-    assert "listed up to 3,000 gone members as alive" in gossip.reason
+    assert "listed up to 3,000 stale members as alive" in gossip.reason
     assert "Consul's gossip pool was poisoned" in summarize_run(history, verdict)
     assert verdict.link(10).after == 5
     assert "the gossip pool was still poisoned" in verdict.link(10).reason
@@ -119,4 +119,4 @@ def test_a_server_that_is_too_slow_to_count_proves_no_clean_pool():
 def test_lab_why_quotes_the_phantoms():
     history, verdict = with_stand_in(cascade(), phantoms=(155, END)).judged()
     lines = explanation_lines(explain_link(history, verdict, 5), history.origin_s)
-    assert "gone members that a Consul server lists as alive" in " ".join(lines)
+    assert "stale members that a Consul server lists as alive" in " ".join(lines)

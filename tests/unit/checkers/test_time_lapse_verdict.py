@@ -38,7 +38,7 @@ def test_the_verdict_gives_the_pause_and_the_counted_logs():
         480,
     )
     assert summarize_run(history, verdict).startswith(
-        "Kafka was paused for 45 s, with the logs of 8 minutes. When it returned, "
+        "When Kafka returned after 45 s, with the logs of 8 minutes waiting, "
     )
 
 

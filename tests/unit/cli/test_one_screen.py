@@ -19,11 +19,11 @@ SIM = f"cascade --world sim {shlex.join(SET_SHORT)}"
 ANSWERS = {
     "--help": "Reproduces",
     "help": "Get started",
-    "example --out new": "The platform collapsed, as expected; 300 log lines",
+    "example --out new": "The platform collapsed, as expected: nodes, Consul",
     "example --shippers --out new": "Failed: ",
     "example --fix --out new": "Fixed: With the patch",
     "report run": "",
-    "judge run": "The platform collapsed, as expected; 300 log lines",
+    "judge run": "The platform collapsed, as expected: nodes, Consul",
     "why run": "link 0, Kafka away: fired",
     "why run link4": "link 4, Pods evicted: fired",
     "diff run run": "The platform collapsed",

@@ -178,8 +178,9 @@ def test_a_run_without_kafkas_return_names_another_zero(story, zero_s, event):
 
 def test_a_collapse_without_failed_requests_gives_the_users_p99(run):
     verdict = with_users_p99(with_failures(run.verdict, 0, 13), steady_ms=5, later_ms=1900)
-    summary = "None of 1,000 user requests failed; their p99 was 1.9 s, against 5 ms at rest."
-    assert summary in plain(" ".join(result_lines(run.history, verdict)))
+    result = plain(" ".join(result_lines(run.history, verdict)))
+    assert "; none of 1,000 user requests failed" in result
+    assert "The users' p99 was 1.9 s, against 5 ms at rest." in result
     row = "Users' requests slow: p99 1.9 s 5 ms at rest; 0 of 1,000 failed"
     assert row in visible(render_report(run.history, verdict))
 

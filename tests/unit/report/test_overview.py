@@ -49,6 +49,14 @@ def tooltips(strip, tone):
     return [part.tooltip.replace(NBSP, " ") for part in strip.parts if part.tone == tone]
 
 
+def test_the_nodes_without_a_backlog_are_marked():
+    story = cascade().add(OUTAGE, "backlog", state="pause", nodes=list(APP_NODES[:3]))
+    marked = [
+        strip.label for strip in row_of(story, "nodes").strips if strip.remark == "no backlog"
+    ]
+    assert marked == ["worker5", "worker6"]
+
+
 def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
     assert overview_of(cascade()).time == chain.TimeAxis(OUTAGE - 30, END, FLOOD)
 
@@ -58,11 +66,11 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
     [
         (
             platform,
-            ["logs", "nodes", "consul", "vault", "backends", "requests", "deploys"],
+            ["logs", "nodes", "gossip", "consul", "vault", "backends", "requests", "deploys"],
         ),
         (
             lambda: baseline().drop("agent_read_ms").drop("consul_read_ms"),
-            ["logs", "nodes"],
+            ["logs", "nodes", "gossip"],
         ),
         (
             lambda: (
@@ -71,6 +79,7 @@ def test_the_axis_begins_before_the_outage_and_counts_from_kafkas_return():
                 .drop("log_backlog_bytes")
                 .drop_kind("node")
                 .drop_kind("pod")
+                .drop("members_alive")
             ),
             ["consul"],
         ),

@@ -3,6 +3,7 @@
 from lab.checkers.incident_clock import IncidentClock
 from lab.checkers.node_losses import find_node_losses
 from lab.live.figures import format_pod_counts
+from lab.report.run.outcome import headline
 from lab.report.run.pod_moves import describe_losses
 from lab.report.run.state import RunTracker
 from lab.report.run.why import explain_link
@@ -33,8 +34,12 @@ def test_a_pod_that_waited_for_a_node_has_the_time_at_which_it_got_one():
     )
 
 
-def test_the_first_sentence_has_the_lost_lines():
-    assert f"{COLLAPSE.logs.lost:,} log lines" in cascade_text().partition(". ")[0]
+def test_the_headline_names_what_failed_and_lost_lines_only_if_they_are_many():
+    assert cascade_text().partition(". ")[0].endswith("nodes, Consul, Vault and deploys failed")
+
+    logs = COLLAPSE.logs.model_copy(update={"lost": COLLAPSE.logs.written // 10})
+    first_line = headline(COLLAPSE.model_copy(update={"logs": logs}))
+    assert f"deploys failed; {logs.lost:,} log lines" in first_line
 
 
 def test_the_plan_of_the_flood_and_the_evicted_replacements_need_verbose():

@@ -16,7 +16,7 @@
 
     const download = document.createElement("a");
     download.href = canvas.toDataURL("image/png");
-    download.download = "overview.png";
+    download.download = svgLink.download.replace(/svg$/, "png");
     download.click();
   }
 
