@@ -1,27 +1,33 @@
 """Provides the parts of `lab serve` that change while they are watched: pages and metrics.
 
-A run in progress gets a *live page*, which the browser polls for updates. A *replay* shows a
-finished run on such a page, as if it were happening now. All viewers of a run share one page.
+A run in progress gets a *live page*, which all its viewers share and poll for updates. A *replay*
+shows a finished run on such a page, with a player. Its metrics have no controls, and so run on a
+clock of their own.
 """
 
 from collections.abc import Iterator
+from functools import lru_cache
+from pathlib import Path
 from typing import NamedTuple
-from weakref import WeakKeyDictionary
 
 from prometheus_client.core import Metric
 
+from lab.backends.gc_control import gc_disabled
 from lab.core.errors import Refused
+from lab.core.stored import find_stored
 from lab.history.history import HISTORY_FILE, History
 from lab.history.tail import HistoryTail
-from lab.report.folder import display_name
-from lab.report.serve.growing_run import REPLAY_CPU_FACTOR, GrowingRun, Replay
+from lab.report.folder import display_name, read_and_judge
+from lab.report.serve.growing_run import GrowingRun, Replay
 from lab.report.serve.live_metrics import LiveMetrics, no_active_run_metrics
 from lab.report.serve.live_page import LivePage
+from lab.report.serve.recording import ExperimentRecording, Recording, RenderedRecording
 from lab.results.run_index import REPORT_FILE, RunIndex, read_run_file
 from lab.results.table import kind_of
 
 LIVE_PAGES_MAX = 4
-"""Each live page holds a history in memory, so only this many are kept."""
+RECORDINGS_MAX = 6
+"""Each live page and each recording holds a history in memory, so only this many are kept."""
 
 
 class ReplayRequest(NamedTuple):
@@ -31,22 +37,13 @@ class ReplayRequest(NamedTuple):
     speed: float
 
 
-class StartedReplay(NamedTuple):
-    """Holds a replay's events with a reader of their own, since its page consumes the original."""
-
-    name: str
-    reader: Replay
-    is_experiment: bool
-
-
 class LivePages:
-    """Caches the pages of runs in progress and of replays. The class is not thread-safe."""
+    """Caches the pages of runs in progress, and recordings. The class is not thread-safe."""
 
     def __init__(self, index: RunIndex) -> None:
         self._index = index
-        self._pages: dict[str | ReplayRequest, LivePage] = {}  # The oldest page comes first.
-        self._replay_by_page: WeakKeyDictionary[LivePage, Replay] = WeakKeyDictionary()
-        self.latest_replay: StartedReplay | None = None
+        self._pages: dict[str, LivePage] = {}  # The oldest page comes first.
+        self._read_recording = lru_cache(RECORDINGS_MAX)(_read_recording)
 
     def join_run(self, name: str) -> LivePage:
         """Return the page of a run in progress, and create it for the first viewer."""
@@ -62,45 +59,26 @@ class LivePages:
         def final_report() -> bytes | None:
             return None if self._index.awaits_report(name) else read_run_file(folder, REPORT_FILE)
 
-        page = LivePage(run, final_report)
-        self._cache_page(name, page)
-        return page
+        if len(self._pages) == LIVE_PAGES_MAX:
+            oldest_name = next(iter(self._pages))
+            del self._pages[oldest_name]
+        self._pages[name] = LivePage(run, final_report)
+        return self._pages[name]
 
-    def join_replay(self, request: ReplayRequest, *, is_poll: bool) -> LivePage:
-        """Return a replay's page. Loading it restarts a finished replay, but a poll does not."""
-        page = self._pages.get(request)
-        if page is None:
-            return self.start_replay(request)
-        if is_poll:
-            return page
+    def recording(self, name: str) -> Recording:
+        """Return the recording of a run, or raise `Refused` if it has no readable history."""
+        folder = self._index.require_folder(name)
+        history_file = find_stored(folder / HISTORY_FILE)
+        return self._read_recording(folder, history_file.stat().st_mtime if history_file else None)
 
-        page.refresh()  # A replay advances only when its page does.
-        return self.start_replay(request) if self._replay_by_page[page].finished else page
 
-    def start_replay(self, request: ReplayRequest) -> LivePage:
-        clock = self._index.clock
-        folder = self._index.require_folder(request.name)
-        replay = Replay(History.read(folder / HISTORY_FILE).events, clock, request.speed)
-        render = kind_of(folder).render_live  # Only an experiment's run has no renderer of its own.
-        run = GrowingRun(replay.read_due_events, clock, cpu_factor=REPLAY_CPU_FACTOR, render=render)
-
-        def final_report() -> bytes | None:
-            return read_run_file(folder, REPORT_FILE) if replay.finished else None
-
-        page = LivePage(run, final_report, f"replay, {request.speed:g}\N{MULTIPLICATION SIGN}")
-        self._cache_page(request, page)
-        self._replay_by_page[page] = replay
-        self.latest_replay = StartedReplay(
-            request.name, replay.second_reader(), is_experiment=render is None
-        )
-        return page
-
-    def _cache_page(self, key: str | ReplayRequest, page: LivePage) -> None:
-        self._pages.pop(key, None)  # A replaced page must move to the end.
-        self._pages[key] = page
-        if len(self._pages) > LIVE_PAGES_MAX:
-            oldest_key = next(iter(self._pages))
-            del self._pages[oldest_key]
+@gc_disabled()
+def _read_recording(folder: Path, _written_at_s: float | None) -> Recording:
+    """Read a recording. The time is part of the cache's key, since a folder can be replaced."""
+    render = kind_of(folder).render_live  # Only an experiment's run has no renderer of its own.
+    if render:
+        return RenderedRecording(History.read(folder / HISTORY_FILE), render)
+    return ExperimentRecording(*read_and_judge(folder))
 
 
 class _FollowedRun(NamedTuple):
@@ -110,7 +88,8 @@ class _FollowedRun(NamedTuple):
 
 
 class _FollowedReplay(NamedTuple):
-    replay: StartedReplay
+    request: ReplayRequest
+    events: Replay
     metrics: LiveMetrics
 
 
@@ -133,6 +112,18 @@ class MetricsSource:
         metrics = self._follow_active_run() or self._follow_replay()
         return metrics.metric_families() if metrics else no_active_run_metrics()
 
+    def start_replay(self, request: ReplayRequest, begin_s: float | None = None) -> None:
+        """Replay the metrics of a run from `begin_s` on, unless that replay is under way."""
+        if self._replay and self._replay.request == request and not self._replay.events.is_overdue:
+            return
+
+        self._default_replay = None
+        self._replay = None
+        recording = self._pages.recording(request.name)
+        if isinstance(recording, ExperimentRecording):  # The metrics know no other kind of event.
+            events = Replay(recording.history.events, self._index.clock, request.speed, begin_s)
+            self._replay = _FollowedReplay(request, events, LiveMetrics(display_name(request.name)))
+
     def _follow_active_run(self) -> LiveMetrics | None:
         folder = self._index.latest_active_folder()
         if folder is None:
@@ -151,16 +142,12 @@ class MetricsSource:
         return None if metrics.ended else metrics
 
     def _follow_replay(self) -> LiveMetrics | None:
-        if self._default_replay and self._pages.latest_replay is None:
-            self._pages.start_replay(self._default_replay)
-
-        replay = self._pages.latest_replay
-        if replay is None or not replay.is_experiment:  # The metrics know no other kind of event.
+        if self._default_replay:
+            self.start_replay(self._default_replay)
+        if self._replay is None:
             return None
-        if self._replay is None or self._replay.replay is not replay:
-            self._replay = _FollowedReplay(replay, LiveMetrics(display_name(replay.name)))
 
-        metrics = self._replay.metrics
-        metrics.observe(replay.reader.read_due_events(), self._index.clock.utc().timestamp())
-        was_killed = replay.reader.finished and not metrics.ended  # Its history has no end event.
+        _, events, metrics = self._replay
+        metrics.observe(events.read_due_events(), self._index.clock.utc().timestamp())
+        was_killed = events.finished and not metrics.ended  # Its history has no end event.
         return None if was_killed else metrics

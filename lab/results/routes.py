@@ -1,9 +1,10 @@
 """Maps the addresses of `lab serve` to pages. The HTTP server itself is `lab.adapters.site`.
 
-A finished run is served from its files. A run in progress, or the replay of a finished one, gets a
-`LivePage`, which the browser polls for updates.
+A finished run is served from its files, and its replay by `lab.report.serve.player`. A run in
+progress gets a `LivePage`, which the browser polls for updates.
 """
 
+import math
 import re
 import threading
 from collections.abc import Mapping, Sequence
@@ -16,6 +17,7 @@ from lab.history.history import LOGS_FOLDER
 from lab.report.exports.dashboard import live_dashboard
 from lab.report.exports.openmetrics import prometheus_text
 from lab.report.serve.live_page import HTML_CONTENT_TYPE, JSON_CONTENT_TYPE, HttpReply, LivePage
+from lab.report.serve.player import player_frame, player_page, run_time_s
 from lab.report.template import render_template
 from lab.results.live import LivePages, MetricsSource, ReplayRequest
 from lab.results.run_index import CONTENT_TYPE_BY_RUN_FILE, ListedRun, RunIndex, read_run_file
@@ -31,7 +33,7 @@ _LINK_TO_LIST = (
 """The link has its own style, because older pages know nothing of it."""
 
 REPLAY_SPEED_DEFAULT = 5.0
-"""At this speed, the replay of a cascade takes about a minute."""
+"""At this speed, the replay of a cascade takes a minute or two."""
 REPLAY_SPEED_MIN = 0.1
 REPLAY_SPEED_MAX = 1000.0
 
@@ -88,12 +90,23 @@ class ReportSite:
 
         match segments:
             case ["replay"]:
-                request = ReplayRequest(name, _parse_replay_speed(query))
-                return self._pages.join_replay(request, is_poll=is_poll)
+                return self._replay_reply(name, query)
             case ["report.html"] if is_poll or self._index.awaits_report(name):
                 return self._pages.join_run(name)
             case _:
                 return self._file_reply(self._index.require_folder(name), segments)
+
+    def _replay_reply(self, name: str, query: Mapping[str, str]) -> HttpReply:
+        """Return the page of a replay, or the frame for which its player asks."""
+        recording = self._pages.recording(name)
+        if "frame" in query:
+            return player_frame(recording, _parse_moment_s(query["frame"]))
+
+        speed = _parse_replay_speed(query)
+        moment_s = _parse_moment_s(query["at"]) if "at" in query else None
+        begin_s = run_time_s(recording.track, moment_s)
+        self._metrics.start_replay(ReplayRequest(name, speed), begin_s)
+        return player_page(recording, speed, moment_s)
 
     def _file_reply(self, folder: Path, segments: list[str]) -> HttpReply | None:
         """Return a file of a run, or of a run within it, such as one of a sweep or of a fix."""
@@ -153,6 +166,15 @@ def _parse_replay_speed(query: Mapping[str, str]) -> float:
 
     cause = f"speed must be a number from {REPLAY_SPEED_MIN:g} to {REPLAY_SPEED_MAX:g}"
     raise Refused("replay the run", cause, f"replay?speed={REPLAY_SPEED_DEFAULT:g}")
+
+
+def _parse_moment_s(text: str) -> float:
+    with suppress(ValueError):
+        if math.isfinite(moment_s := float(text)):
+            return moment_s
+
+    cause = "the moment must be a number of seconds, as the replay's clock shows them"
+    raise Refused("replay the run", cause, "replay?at=60")
 
 
 def _error_page(error: LabError, status: int) -> HttpReply:

@@ -1,8 +1,8 @@
 """Records the replay of a stored run as an animated GIF, for the README.
 
-The replay's page polls its server for the next state of the run. Here, no server runs: the script
-holds each poll back, takes a screenshot, and only then answers the poll. So each poll becomes one
-frame, however slow the machine is.
+The script moves the paused player from moment to moment, and takes a screenshot once the page shows
+that moment. So the frames are the same, however slow the machine is. No server runs, because the
+script answers the page's requests itself.
 """
 
 import io
@@ -19,18 +19,19 @@ from lab.adapters.clock import SystemClock
 from lab.results.routes import ReportSite
 from lab.results.run_index import ListedRun, RunIndex
 
-RECORDING_SPEED = 15
-"""Each frame of the recording is this many seconds of the run."""
+FRAMES = 40
 RECORDING_BYTES_MAX = 1_000_000
-FRAME_MS = 300
+FRAME_MS = 500
 LAST_FRAME_MS = 4000
 PALETTE_COLORS = 96
 
-SEEK_ANIMATIONS_JS = """(share) => document.getAnimations().map((animation) => {
-  animation.pause();
-  animation.currentTime = share * animation.effect.getTiming().duration;
-}).length"""
-"""Stops each animation of the page at a share of its length, and returns how many there are."""
+MOVE_PLAYER_JS = """(slider, share) => {
+  const [begin, end] = [Number(slider.min), Number(slider.max)];
+  slider.value = share < 1 ? Math.ceil(begin + share * (end - begin)) : end;
+  slider.dispatchEvent(new Event("input"));
+  return slider.value;
+}"""
+"""Moves the player to a share of its length, and returns that moment."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,67 +42,33 @@ class Frame:
     duration_ms: int
 
 
-class SteppedClock(SystemClock):
-    """Jumps ahead instead of sleeping, so that the replay advances only when it is polled."""
-
-    def __init__(self) -> None:
-        self._now_s = 0.0
-
-    def now_s(self) -> float:
-        return self._now_s
-
-    def sleep(self, seconds: float) -> None:
-        self._now_s += seconds
-
-
 def record_replay(browser: Browser, run: Path, picture: Path) -> None:
     """Record the large-screen mode of a run's replay, and save it as `picture`."""
-    site = ReportSite(RunIndex(run.parent, SteppedClock()))
-    held_polls: list[Route] = []
+    site = ReportSite(RunIndex(run.parent, SystemClock()))
 
     def answer(route: Route) -> None:
         address = urlsplit(route.request.url)
         reply = site.answer(f"{address.path}?{address.query}")
         route.fulfill(status=reply.status, content_type=reply.kind, body=reply.body)
 
-    def answer_or_hold(route: Route) -> None:
-        if "wait=" in route.request.url:
-            held_polls.append(route)
-        else:
-            answer(route)
-
-    page = browser.new_page(viewport={"width": 1120, "height": 630}, color_scheme="dark")
-    page.route("**/*", answer_or_hold)
+    page = browser.new_page(
+        viewport={"width": 1120, "height": 630}, color_scheme="dark", reduced_motion="reduce"
+    )
+    page.route("**/*", answer)
     run_url = f"http://localhost/runs/{ListedRun(run.name).url_segment}"
-    page.goto(f"{run_url}/replay?speed={RECORDING_SPEED}#large")
+    page.goto(f"{run_url}/replay?at=0#large")  # With a moment in its address, the player waits.
 
-    frames: list[Frame] = []
-    while not page.locator("#links").count():  # The list of links appears when the run has ended.
-        if held_polls:
-            frames += _capture_state(page)
-            answer(held_polls.pop())
-        else:
-            page.wait_for_timeout(20)
-    frames.append(Frame(page.screenshot(), LAST_FRAME_MS))
+    frames = [Frame(_screenshot_at(page, step / FRAMES), FRAME_MS) for step in range(FRAMES)]
+    frames.append(Frame(_screenshot_at(page, 1), LAST_FRAME_MS))
     page.close()
 
-    _save_gif(frames[1:], picture)  # The first frame is from before the first answer to a poll.
+    _save_gif(frames, picture)
 
 
-def _capture_state(page: Page) -> list[Frame]:
-    """Return one frame of the page, or three shorter ones while pods are moving."""
-    if page.evaluate(SEEK_ANIMATIONS_JS, 0):
-        shares = [0.35, 0.6, 1]
-        duration_ms = FRAME_MS // 2
-    else:
-        shares = [1]
-        duration_ms = FRAME_MS
-
-    frames = []
-    for share in shares:
-        page.evaluate(SEEK_ANIMATIONS_JS, share)
-        frames.append(Frame(page.screenshot(), duration_ms))
-    return frames
+def _screenshot_at(page: Page, share: float) -> bytes:
+    moment = page.locator("#moment").evaluate(MOVE_PLAYER_JS, share)
+    page.locator(f'#player[data-shown="{moment}"]').wait_for()
+    return page.screenshot()
 
 
 def _save_gif(frames: Sequence[Frame], picture: Path) -> None:
@@ -122,8 +89,7 @@ def _save_gif(frames: Sequence[Frame], picture: Path) -> None:
     size = picture.stat().st_size
     if size > RECORDING_BYTES_MAX:
         sys.exit(
-            f"{picture} has {size:,} bytes, and the limit is {RECORDING_BYTES_MAX:,}. "
-            "Raise RECORDING_SPEED."
+            f"{picture} has {size:,} bytes, and the limit is {RECORDING_BYTES_MAX:,}. Lower FRAMES."
         )
 
 

@@ -55,6 +55,12 @@ def serve_runs(folder: Path, clock: Any = None) -> Iterator[str]:
         site.close()
 
 
+def move_player(page: Any, moment_s: float) -> None:
+    """Drag the slider of a replay to a moment, and wait until the page shows it."""
+    page.locator("#moment").fill(f"{moment_s:g}")
+    page.locator(f'#player[data-shown="{moment_s:g}"]').wait_for()
+
+
 def follow_dots_to_reports_and_logs(page: Any) -> dict[str, dict[str, str]]:
     """Click each run's dot on a sweep's page, and then each log of its report. Return the logs' texts by run and name."""
     sweep = page.url

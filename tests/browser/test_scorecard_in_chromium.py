@@ -1,16 +1,17 @@
 """Opens the report and the live page of a shipper test, and the live page of an experiment with shippers, in Chromium."""
 
-import threading
-from contextlib import closing, contextmanager
-
 import pytest
 
-from lab.adapters.site import LocalSite, listen
-from lab.results.routes import ReportSite
-from lab.results.run_index import RunIndex
 from lab.shippers.scorecard.stored import judge_folder
-from tests.browser.pages import NEEDS_CHROMIUM, VIEWS, accessibility_violations, open_page
-from tests.browser.test_live_page_in_chromium import MAIN_TEXT, SteppedClock
+from tests.browser.pages import (
+    NEEDS_CHROMIUM,
+    VIEWS,
+    accessibility_violations,
+    move_player,
+    open_page,
+    serve_runs,
+)
+from tests.browser.test_live_page_in_chromium import MAIN_TEXT, follow
 from tests.support import histories
 from tests.support.shipper_tests import FLUENT_BIT, outcome, store
 
@@ -39,15 +40,6 @@ def folder(tmp_path):
     stored = store(tmp_path / "run", OUTCOMES, shippers=SHIPPERS, accepted=["backlog"])
     judge_folder(stored).write_files()
     return stored
-
-
-@contextmanager
-def replay(browser, folder):
-    clock = SteppedClock()
-    with closing(LocalSite(ReportSite(RunIndex(folder.parent, clock)).answer, listen(0))) as site:
-        threading.Thread(target=site.serve).start()
-        with open_page(browser, f"{site.address}runs/{folder.name}/replay?speed=1") as page:
-            yield page, clock
 
 
 @pytest.mark.parametrize("view", VIEWS)
@@ -84,19 +76,19 @@ def test_report_shows_the_scorecard_the_advice_and_a_chart_for_each_scenario(bro
 
 
 def test_live_page_follows_the_test_and_ends_as_the_report(browser, folder):
-    with replay(browser, folder) as (page, clock):
-        clock.advance(41)
+    with follow(browser, folder) as (page, run):
+        run.advance(41)
         page.locator("#scorecard .running", has_text="250 of 500 arrived").first.wait_for()
         assert "Kafka away" in page.locator("#progress").inner_text()
         assert page.locator("#scorecard .waiting").count() == 4
         assert page.evaluate(FAULT_IS_SHADED)
-        clock.advance(40)
+        run.advance(40)
         page.wait_for_function("() => lab.charts[0].panel.lines[2].x.at(-1) === 80")
         assert "Kafka away" not in page.locator("#progress").inner_text()
-        clock.advance(40)
+        run.advance(40)
         page.locator("#scorecard .failed").wait_for()
         assert accessibility_violations(page) == []
-        clock.advance(200)
+        run.advance(200)
         page.locator(".advice").first.wait_for()
         assert page.console_messages == []
         with open_page(browser, (folder / "report.html").as_uri()) as stored:
@@ -104,15 +96,27 @@ def test_live_page_follows_the_test_and_ends_as_the_report(browser, folder):
             assert page.evaluate(MAIN_TEXT) == stored.evaluate(MAIN_TEXT)
 
 
+def test_replay_moves_through_the_test_in_both_directions(browser, folder):
+    with (
+        serve_runs(folder.parent) as address,
+        open_page(browser, f"{address}runs/run/replay?at=121") as page,
+    ):
+        assert page.locator("#scorecard .failed").count() == 1
+        move_player(page, 41)
+        assert page.locator("#scorecard .failed").count() == 0
+        assert "250 of 500 arrived" in page.locator("#scorecard .running").first.inner_text()
+        assert (page.locator(".chart canvas").count(), page.console_messages) == (3, [])
+
+
 def test_live_page_of_an_experiment_shows_its_shippers(browser, tmp_path):
     story = histories.cascade()
     story.series(
         "shipper_undelivered_lines", "filebeat", lambda at_s: 7 if at_s < histories.OUTAGE else 4500
     )
-    with replay(browser, histories.store(story.history(), tmp_path / "run")) as (page, clock):
-        clock.advance(20)
+    with follow(browser, histories.store(story.history(), tmp_path / "run")) as (page, run):
+        run.advance(20)
         page.locator("#live-shippers li", has_text="7 lines").wait_for()
-        clock.advance(55)
+        run.advance(55)
         page.locator("#live-shippers li", has_text="4,500 lines").wait_for()
         assert (page.locator("#live-shippers b").inner_text(), page.console_messages) == (
             "filebeat",

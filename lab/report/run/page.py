@@ -212,6 +212,10 @@ class PartialRun:
     links: Sequence[LinkResult]
     label: str
 
+    @property
+    def clock(self) -> IncidentClock:
+        return self.state.clock
+
     @cached_property
     def axis(self) -> TimeAxis | None:
         """Return the axis up to the planned end, so that the charts fill from left to right."""
@@ -273,8 +277,30 @@ class PartialRun:
         return TimeAxis(begin_s, max(end_s, begin_s + 1), whole.origin_s)
 
 
-def render_live_report(run: PartialRun, version: str) -> str:
-    """Render the whole page of a run in progress."""
+@dataclass(frozen=True)
+class FinishedRun(PartialRun):
+    """Fills the live page with the graphics of a whole run, over which a replay moves."""
+
+    verdict: Verdict
+
+    @cached_property
+    def clock(self) -> IncidentClock:
+        return IncidentClock.from_history(self.history)
+
+    @cached_property
+    def axis(self) -> TimeAxis:
+        return chain.run_time_axis(self.history, RunTimes.from_history(self.history))
+
+    @cached_property
+    def overview(self) -> Overview:
+        return Overview.of_judged_run(self.history, self.verdict)
+
+    def _timeline(self, whole: TimeAxis) -> dict[str, Any]:
+        return _timeline_context(self.history, self.links, self.clock, whole, self.overview.time)
+
+
+def render_live_report(run: PartialRun, version: str | None) -> str:
+    """Render the whole live page. Without a `version`, it does not poll, as in a replay."""
     charts = build_panels(run.history) if run.axis else []
     header: Event | dict[str, Any] = run.history.first_event("run") or {}
     times = RunTimes.from_history(run.history)
@@ -286,7 +312,7 @@ def render_live_report(run: PartialRun, version: str) -> str:
     axis = run.axis or TimeAxis(0.0, 1.0)
     return render_template(
         "run/page.html.j2",
-        chain.chart_data(axis, run.state.clock.axis_label, run.shades, charts),
+        chain.chart_data(axis, run.clock.axis_label, run.shades, charts),
         live={"label": run.label, "version": version, "layout": zlib.crc32(layout.encode())},
         run=header,
         charts=[(panel, legend_rows(panel, times)) for panel in charts],

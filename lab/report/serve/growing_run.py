@@ -4,7 +4,6 @@ Judging shares the machine with the run that is measured, so it has a CPU budget
 judgement takes, the longer the pause until the next. `Replay` makes a stored run grow again.
 """
 
-import copy
 import threading
 import time
 from collections.abc import Callable, Sequence
@@ -23,13 +22,9 @@ links sooner, but disturbs the probes."""
 JUDGING_PAUSE_S_MIN = 2.0
 """Most probes write every two seconds, so judging more often would find little that is new."""
 
-REPLAY_CPU_FACTOR = 20.0
-"""A replay measures nothing, so it may use this many times the CPU. Its links then appear on time
-even at a high speed."""
-
-LiveRenderer = Callable[[History, str, str], tuple[str, str]]
-"""A renderer gets the events so far, the page's label and its version. It returns the page, and the
-parts that a browser replaces."""
+LiveRenderer = Callable[[History, str, str | None], tuple[str, str]]
+"""A renderer gets the events so far, the page's label, and its version or None in a replay. It
+returns the page, and the parts that a browser replaces."""
 
 
 class GrowingRun:
@@ -40,7 +35,6 @@ class GrowingRun:
     Args:
         read_events: returns the events that are new since its last call.
         clock: paces the judging.
-        cpu_factor: multiplies every CPU budget.
         on_judged: receives the links after each judgement.
         render: renders the page if the events are not those of an experiment. There are then no
             links and no state to track.
@@ -50,14 +44,12 @@ class GrowingRun:
         self,
         read_events: Callable[[], Sequence[Event]],
         clock: Clock,
-        cpu_factor: float = 1.0,
         on_judged: Callable[[Sequence[LinkResult]], None] = lambda _: None,
         render: LiveRenderer | None = None,
     ) -> None:
         self.read_events = read_events
         self.render = render
         self.clock = clock
-        self.cpu_factor = cpu_factor
 
         self.lock = threading.RLock()
         self.history = History([])
@@ -92,7 +84,7 @@ class GrowingRun:
                 self._judge_links()
                 cpu_s = time.thread_time() - cpu_before_s
 
-                pause_s = max(JUDGING_PAUSE_S_MIN, cpu_s / JUDGING_CPU_SHARE) / self.cpu_factor
+                pause_s = max(JUDGING_PAUSE_S_MIN, cpu_s / JUDGING_CPU_SHARE)
                 self._judge_at_s = now_s + pause_s
             return self._judge_at_s - now_s
 
@@ -110,14 +102,16 @@ class GrowingRun:
 class Replay:
     """Hands out the events of a stored run at `speed` times their real pace.
 
-    The events up to the start of the steady phase are due at once.
+    The events up to `begin_s`, or else up to the start of the steady phase, are due at once.
     """
 
-    def __init__(self, events: Sequence[Event], clock: Clock, speed: float) -> None:
+    def __init__(
+        self, events: Sequence[Event], clock: Clock, speed: float, begin_s: float | None = None
+    ) -> None:
         self._events = events
         self._clock = clock
         self._speed = speed
-        self._steady_begin_s = _steady_begin_s(events)
+        self._begin_s = _steady_begin_s(events) if begin_s is None else begin_s
         self._started_s = clock.now_s()
         self._position = 0
 
@@ -125,21 +119,23 @@ class Replay:
     def finished(self) -> bool:
         return self._position == len(self._events)
 
-    def second_reader(self) -> "Replay":
-        """Return a replay on the same clock that hands out the events from the first one on."""
-        reader = copy.copy(self)
-        reader._position = 0
-        return reader
+    @property
+    def is_overdue(self) -> bool:
+        """Return whether all events have become due, even if nobody has read them."""
+        return not self._events or self._events[-1].at_s <= self._due_until_s()
 
     def read_due_events(self) -> Sequence[Event]:
         """Return the events that have become due since the last call."""
-        elapsed_s = self._clock.now_s() - self._started_s
-        due_until_s = self._steady_begin_s + elapsed_s * self._speed
+        due_until_s = self._due_until_s()
 
         start = self._position
         while not self.finished and self._events[self._position].at_s <= due_until_s:
             self._position += 1
         return self._events[start : self._position]
+
+    def _due_until_s(self) -> float:
+        elapsed_s = self._clock.now_s() - self._started_s
+        return self._begin_s + elapsed_s * self._speed
 
 
 def _steady_begin_s(events: Sequence[Event]) -> float:

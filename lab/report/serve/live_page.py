@@ -39,6 +39,7 @@ VIEWER_TIMEOUT_S = 20.0
 """A viewer that has not polled for this long has left. A browser on a saturated machine can stall
 for several seconds."""
 
+LABEL = "live"
 HTML_CONTENT_TYPE = "text/html; charset=utf-8"
 JSON_CONTENT_TYPE = "application/json"
 
@@ -58,15 +59,11 @@ class LivePage:
     Args:
         run: the run that is shown.
         final_report: returns the stored report once the run is over, and None until then.
-        label: the text that tells viewers what the page shows, such as `live`.
     """
 
-    def __init__(
-        self, run: GrowingRun, final_report: Callable[[], bytes | None], label: str = "live"
-    ) -> None:
+    def __init__(self, run: GrowingRun, final_report: Callable[[], bytes | None]) -> None:
         self._run = run
         self._final_report = final_report
-        self._label = label
         self._polled_at_s: dict[str, float] = {}
 
         # The last full rendering. Its layout is the time axis, or the custom renderer that made it.
@@ -112,11 +109,6 @@ class LivePage:
             page_json = b"null" if has_current_page else self._page_json
             return HttpReply(200, JSON_CONTENT_TYPE, b'{"page":%b,%b}' % (page_json, self._update))
 
-    def refresh(self) -> None:
-        """Read the run's new events, as a request for the page would."""
-        with self._run.lock:
-            self._refresh(self._run.clock.now_s())
-
     def count_viewers(self) -> int:
         """Return how many viewers still follow the run, and so do not have the final report yet."""
         with self._run.lock:
@@ -126,7 +118,7 @@ class LivePage:
             return len(self._polled_at_s)
 
     def _wait_for_next_update(self) -> None:
-        is_crowded = self.count_viewers() > VIEWERS_AT_FULL_RATE_MAX * self._run.cpu_factor
+        is_crowded = self.count_viewers() > VIEWERS_AT_FULL_RATE_MAX
         interval_s = 2 if is_crowded else 1
         clock = self._run.clock
         clock.sleep(interval_s - clock.now_s() % interval_s)
@@ -156,7 +148,7 @@ class LivePage:
         cpu_before_s = time.thread_time()
         self._version = f"{now_s:.3f}"
         self._layout = render
-        html, parts = render(self._run.history, self._label, self._version)
+        html, parts = render(self._run.history, LABEL, self._version)
         self._store_page(html)
         self._store_update(parts, shades=[], sample_batches=[])
 
@@ -165,7 +157,7 @@ class LivePage:
 
     def _refresh_experiment_page(self, now_s: float) -> None:
         run = self._run
-        view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, self._label)
+        view = page.PartialRun(run.history, run.tracker.snapshot(0.0), run.links, LABEL)
 
         is_page_due = now_s >= self._page_due_s or view.axis != self._layout
         if is_page_due or now_s >= self._overview_due_s:
@@ -225,4 +217,4 @@ class LivePage:
     def _pause_s(self, cpu_before_s: float, cpu_share: float) -> float:
         """Return the pause that keeps the work since `cpu_before_s` within this share of a core."""
         cpu_s = time.thread_time() - cpu_before_s
-        return cpu_s / (cpu_share * self._run.cpu_factor)
+        return cpu_s / cpu_share

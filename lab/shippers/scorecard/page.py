@@ -64,10 +64,11 @@ def render_scorecard_page(test: ShipperTest, card: Scorecard, folder: Path) -> s
     )
 
 
-def render_live_scorecard(history: History, label: str, version: str) -> tuple[str, str]:
+def render_live_scorecard(history: History, label: str, version: str | None) -> tuple[str, str]:
     """Return the page of a test in progress, and the parts that a browser replaces in place.
 
     `label` is shown beside the title, and `version` tells the page's script which state it has.
+    A replay has no version, and does not poll.
     """
     test = shipper_test_of(history)
     card = judge_shipper_test(test)

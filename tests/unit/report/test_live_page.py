@@ -1,4 +1,4 @@
-"""Tests the live page and the replay without a browser."""
+"""Tests the live page without a browser."""
 
 import itertools
 import json
@@ -44,9 +44,9 @@ def update(live: LivePage, have: str = "none") -> dict:
 
 def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> None:
     board = text(update(replayed(after_s=65)[0])["parts"])
-    assert "Phase Outage" in board
-    assert "Time left" in board
-    assert "Kafka away -45 s The broker did not answer for up to" in board
+    assert "State Kafka away -25 s from Kafka&#39;s return" in board
+    assert "The outage phase ends in 0:25. The run has" in board
+    assert "Kafka away -45 s Kafka does not answer." in board
     assert "Kafka away heals in 0:25" in board
     assert "No active fault" not in board
     assert "NotReady worker" not in board
@@ -54,7 +54,7 @@ def test_board_shows_phase_time_left_fault_and_a_sentence_for_a_fired_link() -> 
 
 def test_a_failing_platform_is_not_titled_by_its_phase_and_the_overview_grows() -> None:
     parts = update(replayed(after_s=200)[0])["parts"]
-    assert "Consul slow observation phase ends in" in text(parts)
+    assert "State Consul slow" in text(parts)
     assert "seconds from Kafka&#39;s return" in parts.partition('id="overview"')[2]
     assert "4 became NotReady" in parts
 
@@ -130,22 +130,10 @@ def test_text_of_experiments_and_pods_is_escaped() -> None:
     assert "&lt;img src=z&gt;" in answer["parts"]
 
 
-@pytest.mark.slow
-def test_replay_is_shared_ends_with_the_report_and_starts_again(tmp_path: Path) -> None:
-    (histories.store(CASCADE, tmp_path / "run") / "report.html").write_text("the report")
-    clock = FakeClock()
-    site = ReportSite(RunIndex(tmp_path, clock))
-    assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
-    clock.sleep(6)
-    assert b"<strong>Outage" in site.answer("/runs/run/replay?speed=10&have=none").body
-    clock.sleep(60)
-    assert json.loads(site.answer("/runs/run/replay?speed=10&have=old").body) == {
-        "page": "the report",
-        "ended": True,
-    }
-    assert b"<strong>Steady state" in site.answer("/runs/run/replay?speed=10").body
-    for speed in ("0", "nan", "fast"):
-        assert b"speed must be a number" in site.answer(f"/runs/run/replay?speed={speed}").body
+def test_countdown_of_a_run_that_may_end_early_is_an_upper_bound() -> None:
+    history = histories.cascade().asking(recovery_ends_early=True).history()
+    board = text(update(replayed(history, after_s=200)[0])["parts"])
+    assert re.search(r"observation phase ends within (\S+)\. The run has at most \1 left", board)
 
 
 def test_run_in_progress_is_listed_first_and_a_killed_one_becomes_a_report(tmp_path: Path) -> None:

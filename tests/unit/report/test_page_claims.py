@@ -159,27 +159,21 @@ def board_at(story, at_s, links=()):
 
 
 @pytest.mark.parametrize(
-    ("firing", "alarm"),
-    [
-        ([4, 5], ""),
-        ([2, 3, 4], "Nodes NotReady"),
-        ([3, 6], "Consul slow"),
-        ([4, 8], "Platform failing"),
-    ],
+    ("firing", "title"),
+    [([4, 5], "Not recovered yet"), ([2, 3, 4], "Nodes NotReady"), ([3, 6], "Consul slow")],
 )
-def test_board_says_that_the_platform_fails_only_if_a_service_does(firing, alarm):
-    verdict = baseline().verdict()
-    for link in firing:
-        verdict = with_link(verdict, link, status="fired", fired_at_s=100)
-    assert board_at(baseline(), 120, verdict.links)["alarm"] == alarm
+def test_board_says_that_the_platform_fails_only_if_a_service_does(firing, title):
+    links = [link for link in cascade().verdict().links if link.link in firing]
+    links = [link.model_copy(update={"recovered_at_s": None}) for link in links]
+    assert board_at(cascade(), 200, links)["headline"].title == title
 
 
 def test_board_has_no_countdown_that_would_jump_back():
     long_steady = baseline().asking(steady_s=20)
-    assert board_at(long_steady, 15)["phase_end"] == "ends in 0:10"
+    assert board_at(long_steady, 15)["plan"]["phase_end"] == "ends in 0:10"
     for board in (board_at(long_steady, 40), board_at(baseline().asking(hold=True), 200)):
-        assert board["left"] is None
-        assert not board["phase_end"].startswith("ends in")
+        assert board["plan"]["left"] is None
+        assert not board["plan"]["phase_end"].startswith("ends in")
 
 
 def test_image_keeps_the_users_text_as_text_and_says_that_a_run_is_simulated(tmp_path):

@@ -4,7 +4,11 @@
 (() => {
   const STORAGE_NAME = "lab-secret";
   const buttons = document.querySelectorAll("#actions button");
-  const reply = document.getElementById("action-reply");
+
+  // The live page may have replaced its document while a command was under way.
+  function showReply(text) {
+    document.getElementById("action-reply")?.replaceChildren(text);
+  }
 
   function updateLock() {
     const secret = /^#secret=([\w-]+)$/.exec(location.hash)?.[1];
@@ -21,7 +25,7 @@
   }
 
   async function sendCommand({ verb, action }) {
-    reply.textContent = "Waiting for the run ...";
+    showReply("Waiting for the run ...");
     try {
       const secret = sessionStorage.getItem(STORAGE_NAME);
       const response = await fetch("/act", {
@@ -29,14 +33,14 @@
         headers: { "Content-Type": "application/json", Authorization: `Bearer ${secret}` },
         body: JSON.stringify({ verb, action }),
       });
-      reply.textContent = await response.text();
+      showReply(await response.text());
 
       if (response.status === 403) {
         sessionStorage.removeItem(STORAGE_NAME);
       }
       updateLock();
     } catch {
-      reply.textContent = "The lab did not answer.";
+      showReply("The lab did not answer.");
     }
   }
 

@@ -212,6 +212,11 @@ var lab = (() => {
   modeButton?.addEventListener("click", () => {
     location.hash = wantsLargeScreen() ? "" : "large";
   });
+  addEventListener("keydown", (event) => {
+    if (event.key === "Escape" && wantsLargeScreen()) {
+      location.hash = "";
+    }
+  });
 
   for (const panel of config.panels) {
     unstack(panel);

@@ -7,6 +7,7 @@
   const PRINTED_HEIGHT_PX = 950;  // US Letter, which is shorter than A4, has 965 within the margins.
   const root = document.documentElement;
   const main = document.querySelector("main");
+  const overview = document.getElementById("overview");
 
   // Lowers a variable of the style sheet from 1 until `fits` returns true.
   function shrink(variable, fits) {
@@ -19,7 +20,6 @@
   }
 
   function fitLargeScreen() {
-    const overview = document.getElementById("overview");
     if (overview && root.classList.contains("large")) {
       shrink("--screen-scale", () => overview.scrollHeight <= overview.clientHeight);
     }
@@ -33,8 +33,11 @@
     }
   }
 
-  // The live page replaces the children of `main` with each update.
-  new MutationObserver(fitLargeScreen).observe(main, { childList: true });
+  // An update of the live page can add rows to the overview, or take some of its room.
+  if (overview) {
+    new MutationObserver(fitLargeScreen).observe(overview, { childList: true, subtree: true });
+    new ResizeObserver(fitLargeScreen).observe(overview);
+  }
   addEventListener("DOMContentLoaded", fitLargeScreen);
   addEventListener("hashchange", fitLargeScreen);
   addEventListener("resize", fitLargeScreen);
