@@ -165,3 +165,10 @@ def test_large_screen_shows_a_room_where_the_pods_go(browser, address):
         page.keyboard.press("Escape")
         page.locator("html:not(.large)").wait_for()
         expect_moment(page, "+169 s")
+
+        # The browser's Back button leaves it too, although the address has another moment by then.
+        page.get_by_role("button", name="Large screen").click()
+        move_player(page, 300)
+        page.wait_for_url("**at=300#large")
+        page.evaluate("history.back()")
+        page.locator("html:not(.large)").wait_for()

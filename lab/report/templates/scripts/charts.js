@@ -203,7 +203,8 @@ var lab = (() => {
   const modeButton = document.querySelector(".mode");
   const wantsLargeScreen = () => location.hash === "#large" && modeButton !== null;
   root.classList.toggle("large", wantsLargeScreen());
-  addEventListener("hashchange", () => {
+  // `hashchange` would miss a step back in a replay, which changes the rest of the address too.
+  addEventListener("popstate", () => {
     if (root.classList.contains("large") !== wantsLargeScreen()) {
       root.classList.toggle("large");
       drawAll();

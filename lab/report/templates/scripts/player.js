@@ -192,6 +192,9 @@
       event.target.closest("#player button, .mode")?.blur();
     }
   });
+  speedMenu.addEventListener("pointerdown", () => {
+    speedMenu.addEventListener("change", () => speedMenu.blur(), { once: true });
+  });
 
   const rowObserver = new ResizeObserver((rows) => rows.forEach((row) => spreadMarks(row.target)));
   player.querySelectorAll(".marks").forEach((row) => rowObserver.observe(row));
