@@ -1,7 +1,7 @@
 """Writes the part of an edge search's answer that says what the nodes survive.
 
 For example: "Your nodes survive Kafka being away for 95 s. With 125 s, [what happened]. The runs
-that lost nodes were [counts]. From 170 s on, the platform does not recover by itself."
+that lost nodes were [counts]. From 170 s on, the platform does not recover within 60 s."
 
 A *link* is a numbered step of the cascading failure, which *fires* in a run in which it happens.
 """
@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 
 from lab.checkers.verdict import Verdict
-from lab.core.formatting import join_with_and, long_duration, pluralize
+from lab.core.formatting import NBSP, join_with_and, long_duration, pluralize
 from lab.report.sweep.proportions import format_count
 from lab.studies.edge.edges import NodeEdge
 from lab.studies.edge.result import (
@@ -137,26 +137,42 @@ def _recovery_sentences(search: SearchResult) -> Iterator[str]:
     mirrors_losses = search.outcomes(NO_RECOVERY_LINK) == search.outcomes(NODES_LOST_LINK)
     if recovered and stayed_down and mirrors_losses:
         none_of_them = format_count(0, stayed_down)
-        yield f"Of the runs that lost nodes, {none_of_them} recovered by themselves."
+        yield f"Of the runs that lost nodes, {none_of_them} recovered {search.in_time}."
+        yield from _late_recovery_sentences(search)
         return
 
     if threshold.value is None:
         count = format_count(recovered, recovered + stayed_down)
-        yield f"The platform recovered by itself in {count} of the runs."
+        yield f"The platform recovered {search.in_time} in {count} of the runs."
     else:
         value = search.format_value(threshold.value)
         direction = "on" if search.axis.is_rising else "down"
-        yield f"From {value} {direction}, the platform does not recover by itself."
+        yield f"From {value} {direction}, the platform does not recover {search.in_time}."
     yield from _recovery_exceptions(search, threshold)
+    yield from _late_recovery_sentences(search)
+
+
+def _late_recovery_sentences(search: SearchResult) -> Iterator[str]:
+    """Say how long the runs took that missed the time for a recovery, and how many stayed down."""
+    late_runs = [run for run in search.runs if run.link_fired(NO_RECOVERY_LINK)]
+    times_s = [run.recovered_after_s for run in late_runs if run.recovered_after_s is not None]
+    if times_s:
+        shortest = f"{min(times_s):.0f}"
+        longest = f"{max(times_s):.0f}"
+        span = longest if shortest == longest else f"{shortest} to {longest}"
+        runs = pluralize(len(times_s), "run")
+        yield f"{runs} recovered later, {span}{NBSP}s after the cause was gone."
+    if still_down := len(late_runs) - len(times_s):
+        yield f"{pluralize(still_down, 'run')} ended before the platform had recovered."
 
 
 def _recovery_exceptions(search: SearchResult, threshold: Threshold) -> Iterator[str]:
-    """Yield at most one sentence, such as "Exceptions: it recovered with 170 s"."""
+    """Yield at most one sentence, such as "Exceptions: it recovered in time with 170 s"."""
     clauses = []
     if stayed_down_before := threshold.bad_exceptions:
-        clauses.append(f"it did not recover with {_list_values(search, stayed_down_before)}")
+        clauses.append(f"it took longer with {_list_values(search, stayed_down_before)}")
     if recovered_beyond := threshold.good_exceptions:
-        clauses.append(f"it recovered with {_list_values(search, recovered_beyond)}")
+        clauses.append(f"it recovered in time with {_list_values(search, recovered_beyond)}")
     if clauses:
         yield f"Exceptions: {', and '.join(clauses)}."
 

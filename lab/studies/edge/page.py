@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from lab.checkers.limits import LimitResult
-from lab.core.formatting import number, pluralize
+from lab.core.formatting import pluralize
 from lab.experiments.limits import format_value
 from lab.report.sweep.attempts import Attempt
 from lab.report.template import render_template
@@ -113,6 +113,7 @@ def render_edge_page(
         by_limits=first_arm.limits_only,
         has_limits=any(search.has_limits for search in searches),
         node=first_arm.node_noun,
+        in_time=first_arm.in_time,
     )
 
 
@@ -128,7 +129,7 @@ def _arm_section(search: SearchResult) -> _ArmSection:
         hint=describe_hint(search),
         dots=_run_dots(search),
         marks=_threshold_marks(search),
-        ticks=_axis_ticks(search.axis),
+        ticks=_axis_ticks(search),
         plots=[_limit_plot(limit_edge, name) for name in limit_edge.limit_names],
         limit_edge_xs=sorted(_x_percent(search.axis, value) for value in limit_edge.sides),
         attempts=labelled_attempts,
@@ -155,8 +156,10 @@ def _classify_run(run: SearchRun, node_noun: str) -> tuple[str, str]:
     lost_nodes = run.link_fired(NODES_LOST_LINK)
     nodes = f"{node_noun}s lost" if lost_nodes else f"no {node_noun} lost"
     recovery = run.grade_by_link(NO_RECOVERY_LINK)
+    if recovery is Grade.BAD and run.recovered_after_s is None:
+        return "down", f"{nodes}, had not recovered when the run ended"
     if recovery is Grade.BAD:
-        return "down", f"{nodes}, did not recover by itself"
+        return "late", f"{nodes}, recovered {run.recovered_after_s:.0f} s after the cause was gone"
 
     css_class = "lost" if lost_nodes else "survived"
     was_recovery_judged = run.verdict.metastable.verdict is not None
@@ -169,7 +172,7 @@ def _threshold_marks(search: SearchResult) -> list[_Mark]:
     marks = []
     for threshold, css_class, label in (
         (loss_threshold(search), "lost", f"no {search.node_noun} lost up to here"),
-        (recovery_threshold(search), "down", "no recovery from here on"),
+        (recovery_threshold(search), "down", f"no recovery {search.in_time} from here on"),
     ):
         if threshold and threshold.value is not None:
             x = _x_percent(search.axis, threshold.value)
@@ -177,11 +180,12 @@ def _threshold_marks(search: SearchResult) -> list[_Mark]:
     return marks
 
 
-def _axis_ticks(axis: SearchAxis) -> list[tuple[float, str]]:
+def _axis_ticks(search: SearchResult) -> list[tuple[float, str]]:
+    axis = search.axis
     inner_steps = [axis.steps * section / AXIS_SECTIONS for section in range(1, AXIS_SECTIONS)]
     inner_values = [round_to_two_digits(axis.value_at_step(step)) for step in inner_steps]
     values = [axis.harmless, *inner_values, axis.harmful]
-    return [(_x_percent(axis, value), number(value)) for value in values]
+    return [(_x_percent(axis, value), search.format_value(value)) for value in values]
 
 
 def _limit_plot(edge: LimitEdge, name: str) -> _Plot:

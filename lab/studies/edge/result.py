@@ -64,6 +64,15 @@ class SearchRun:
         grade_by_status = {"fired": Grade.BAD, "quiet": Grade.GOOD}
         return grade_by_status.get(self.verdict.link(link).status, Grade.UNKNOWN)
 
+    @property
+    def recovered_after_s(self) -> float | None:
+        """Return how long after the end of its cause the platform recovered, if it did."""
+        cause_gone_s = self.verdict.link(NO_RECOVERY_LINK).evidence.get("cause_gone_at_s")
+        recovered_s = self.verdict.metastable.recovered_at_s
+        if cause_gone_s is None or recovered_s is None:
+            return None
+        return max(0.0, recovered_s - float(cause_gone_s))
+
     def link_fired(self, link: int) -> bool:
         return self.grade_by_link(link) is Grade.BAD
 
@@ -127,6 +136,17 @@ class SearchResult:
     def node_noun(self) -> str:
         """Return the word for a lost node in sentences such as "no other node was lost"."""
         return "other node" if self.has_injected_loss else "node"
+
+    @property
+    def in_time(self) -> str:
+        """Return how soon a run must recover for link 10 to stay quiet, such as "within 60 s"."""
+        evidences = [run.verdict.link(NO_RECOVERY_LINK).evidence for run in self.runs]
+        allowed_s = {
+            round(evidence["judged_at_s"] - evidence["cause_gone_at_s"])
+            for evidence in evidences
+            if "judged_at_s" in evidence and "cause_gone_at_s" in evidence
+        }
+        return f"within {allowed_s.pop()}{NBSP}s" if len(allowed_s) == 1 else "in time"
 
     def link_values(self, link: int, grade: Grade) -> list[float]:
         """Return the value of each run that gets this grade by the link, mildest first."""

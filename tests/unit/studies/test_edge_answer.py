@@ -1,5 +1,7 @@
 """An edge search gives one figure for each threshold, and names every run that contradicts it."""
 
+from dataclasses import replace
+
 import pytest
 from hypothesis import given, seed, settings
 from hypothesis import strategies as st
@@ -12,6 +14,7 @@ from lab.studies.edge.answer import describe_result
 from lab.studies.edge.arguments import parse_search, shipper_settings
 from lab.studies.edge.estimate import SearchAxis
 from lab.studies.edge.exports import as_json, check_result
+from lab.studies.edge.page import render_edge_page
 from lab.studies.edge.result import SearchResult, SearchRun
 from lab.studies.experiment_loader import ExperimentLoader
 from lab.studies.sweep.plan import StudyPlan
@@ -61,10 +64,8 @@ def test_the_answer_stays_below_the_first_loss_and_names_the_exceptions() -> Non
         in text
     )
     assert "no node was lost with 12.8 s (2 runs)." in text
-    assert "From 30 s on, the platform does not recover by itself." in text
-    assert text.endswith(
-        "it did not recover with 9.89 s and 12.8 s, and it recovered with 30 s and 32.7 s."
-    )
+    assert "From 30 s on, the platform does not recover within 60 s." in text
+    assert "longer with 9.89 s and 12.8 s, and it recovered in time with 30 s and 32.7 s." in text
     assert [
         edge["value"] for edge in as_json("cascade", "kind", [noisy])["arms"][0]["edges"].values()
     ] == [11.7, 30]
@@ -100,9 +101,24 @@ def test_an_unfinished_search_claims_only_what_was_tried() -> None:
 
 
 def test_equal_thresholds_are_stated_once() -> None:
-    assert describe_result(search([(12, False, False), (15, True, True)])).endswith(
-        "lost nodes, 0 of 1 (0 to 98 %) recovered by themselves."
+    text = describe_result(search([(12, False, False), (15, True, True)])).replace(NBSP, " ")
+    assert text.endswith(
+        "lost nodes, 0 of 1 (0 to 98 %) recovered within 60 s. "
+        "1 run ended before the platform had recovered."
     )
+
+
+def test_a_late_recovery_has_its_time_and_the_axis_its_name_and_unit() -> None:
+    recovered_s = DOWN.link(10).evidence["cause_gone_at_s"] + 95
+    metastable = DOWN.metastable.model_copy(update={"recovered_at_s": recovered_s})
+    late = SearchRun(15, DOWN.model_copy(update={"metastable": metastable}))
+    result = replace(search([]), runs=[SearchRun(12, VERDICTS[False, False]), late])
+
+    page = render_edge_page("cascade", [], [result]).replace(NBSP, " ")
+    assert "1 run recovered later, 95 s after the cause was gone." in page
+    assert "outage_s=15: nodes lost, recovered 95 s after the cause was gone" in page
+    assert ">outage_s, on a logarithmic scale<" in page
+    assert ">300 s<" in page
 
 
 @pytest.mark.slow
