@@ -77,11 +77,16 @@ def test_patch_applies_when_it_is_copied_or_saved(browser, tmp_path, stored_diff
     (tmp_path / "values.yaml").write_text(VALUES)
 
     with serve_runs(tmp_path) as site, open_page(browser, f"{site}runs/fix/report.html") as page:
-        page.context.grant_permissions(["clipboard-read"])
+        page.context.grant_permissions(["clipboard-read", "clipboard-write"])
         page.locator(".diff").select_text()
         page.keyboard.press("Control+C")
         copied = page.evaluate("navigator.clipboard.readText()")
         subprocess.run(["git", "apply", "--check"], input=copied.encode(), cwd=tmp_path, check=True)
+
+        page.evaluate("navigator.clipboard.writeText('')")
+        page.get_by_role("button", name="Copy the patch").click()
+        page.get_by_text("The patch is copied.").wait_for()
+        assert page.evaluate("navigator.clipboard.readText()") == PATCH
 
         with page.expect_download() as download:
             page.get_by_role("link", name="Save fix.patch").click()

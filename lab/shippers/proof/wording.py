@@ -7,6 +7,7 @@ the user's *consent* through `--allow`. In the sentences, code stands between ba
 
 import shlex
 from collections.abc import Iterator, Sequence
+from pathlib import PurePath
 from typing import NamedTuple
 
 from lab.core.formatting import join_with_and, pluralize
@@ -79,7 +80,7 @@ def next_commands(comparison: Comparison) -> list[str]:
     if comparison.has_patch and not result.written:
         commands.append(_apply_command(comparison))
     if comparison.has_patch and result.edge_command:  # `lab edge` tests for an overloaded cluster.
-        commands.append(result.edge_command)
+        commands.append(_edge_command(comparison))
 
     withheld = _fixes_needing_consent(comparison)
     choices = ",".join(dict.fromkeys(choice for fix in withheld for choice in fix.choices))
@@ -89,12 +90,20 @@ def next_commands(comparison: Comparison) -> list[str]:
 
 
 def _apply_command(comparison: Comparison) -> str:
-    patch = shell_path(comparison.folder / PATCH_FILE)
-
     inputs = comparison.folder / INPUT_FOLDER
     if inputs.is_dir():
-        return f"git apply --directory {shell_path(inputs)} {patch}"
-    return f"git apply {patch}"
+        # Without a work tree of its own, git would skip the patch inside another repository.
+        return f"git -C {shell_path(inputs)} --work-tree=. apply ../{PATCH_FILE}"
+    return f"git apply {shell_path(comparison.folder / PATCH_FILE)}"
+
+
+def _edge_command(comparison: Comparison) -> str:
+    """Return the stored command. An input within the fix's folder has moved with that folder."""
+    command, _, shipper = comparison.result.edge_command.rpartition(" ")
+    moved_input = comparison.folder / INPUT_FOLDER / PurePath(shipper).name
+    if PurePath(shipper).parent.name == INPUT_FOLDER and moved_input.exists():
+        return f"{command} {shell_path(moved_input)}"
+    return comparison.result.edge_command
 
 
 def patch_sentences(comparison: Comparison) -> Iterator[str]:

@@ -110,8 +110,16 @@ def test_the_recorded_shipper_test_has_its_scorecards_and_no_path_of_a_machine(l
 @pytest.mark.slow
 def test_the_recorded_fix_applies_as_printed_and_links_to_its_tests(lab: Lab) -> None:
     made = lab("example", "--fix")
+    moved = lab("example", "--fix", "--out", str(Path("my fix").absolute()))
+    commands = moved.text.replace("\\\n", "")
+    subprocess.run(["git", "init", "--quiet"], check=True)
+    Path("docs").mkdir()
+    subprocess.run(shlex.split(re.search(r"git -C .*", commands)[0]), cwd="docs", check=True)
+    patched = Path(shlex.split(re.search(r"lab edge .*", commands)[0])[-1])
+    assert (patched.parts[-3], "storage: file_storage" in patched.read_text()) == ("my fix", True)
+
     assert (made.code, lab("example", "--fix", "--shippers").code) == (0, 2)
-    subprocess.run(shlex.split(re.search(r"git apply .*", made.text)[0]), check=True)
+    subprocess.run(shlex.split(re.search(r"git -C .*", made.text)[0]), check=True)
     assert "storage: file_storage" in "".join(
         file.read_text() for file in Path("runs/example-fix/input").iterdir()
     )
