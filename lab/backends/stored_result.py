@@ -34,7 +34,7 @@ class Listing:
         label: stands beside the name of the folder, such as "cascade with kubelet-weight".
         outcome: a word such as "held", or "" until the result is judged.
         style: the CSS class of the outcome: "quiet", "fired", "unknown" or "".
-        remark: follows the outcome in small type.
+        remark: follows the outcome in small type. A study has its result here.
         alarm: follows the outcome in red.
         links: the links of the chain that fired, such as "1, 2, 3".
         has_verdict: whether this kind of result is judged at all.

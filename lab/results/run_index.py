@@ -24,6 +24,7 @@ from lab.core.stored import find_stored, open_stored, subfolders_with_file
 from lab.history.history import HISTORY_FILE, parse_event
 from lab.report.folder import display_name, read_header
 from lab.results import table
+from lab.runner.folder import FOLDER_TIME_FORMAT
 from lab.shippers.fixes.results import PATCH_FILE, RESULT_FILE
 from lab.shippers.proof.comparison import has_patch_without_secrets
 from lab.studies.stored import StoredStudy
@@ -53,7 +54,10 @@ CONTENT_TYPE_BY_RUN_FILE = {
 
 @dataclass(frozen=True, slots=True)
 class ListedRun:
-    """Holds one row of the list of runs. If the folder cannot be read, `problem` says why."""
+    """Holds one row of the list of runs. If the folder cannot be read, `problem` says why.
+
+    `started` is None if the result has no date. It is then ordered by `written`, its file's date.
+    """
 
     name: str
     listing: Listing = field(default_factory=Listing)
@@ -61,6 +65,7 @@ class ListedRun:
     files: tuple[str, ...] = ()
     problem: str = ""
     started: datetime | None = None
+    written: datetime | None = None
 
     @property
     def title(self) -> str:
@@ -91,7 +96,8 @@ class RunIndex:
         """Return the runs in progress, and then the others, latest first."""
 
         def recency(run: ListedRun) -> tuple[bool, float, str]:
-            return run.in_progress, run.started.timestamp() if run.started else 0.0, run.name
+            date = run.started or run.written
+            return run.in_progress, date.timestamp() if date else 0.0, run.name
 
         return sorted(map(self._describe_run, self._run_folders()), key=recency, reverse=True)
 
@@ -151,13 +157,14 @@ class RunIndex:
             listing = _read_listing(folder)
             files = tuple(name for name in CONTENT_TYPE_BY_RUN_FILE if _is_served(folder, name))
             started = _read_start(folder)
+            written = _read_date_of_file(folder)
         except (LabError, OSError) as error:
             problem = error.cause if isinstance(error, LabError) else str(error)
             return ListedRun(folder.name, problem=problem)
 
         # A run that has an outcome is over, even if its report is still to come.
         in_progress = awaits_report and not listing.outcome
-        return ListedRun(folder.name, listing, in_progress, files, started=started)
+        return ListedRun(folder.name, listing, in_progress, files, started=started, written=written)
 
 
 def _read_listing(folder: Path) -> Listing:
@@ -167,18 +174,28 @@ def _read_listing(folder: Path) -> Listing:
 
     plan = study.plan()
     label = f"{study.kind} of {plan.experiment}"
-    return Listing(f"simulated {label}" if plan.is_simulated else label, has_verdict=False)
+    if plan.is_simulated:
+        label = f"simulated {label}"
+    return Listing(label, remark=study.outcome() or "", has_verdict=False)
 
 
-def _read_start(folder: Path) -> datetime:
-    """Return when a run began. A fix or a study began with the first run in its folder."""
+def _read_start(folder: Path) -> datetime | None:
+    """Return when a run began, if known. A fix or a study began with its first run."""
     first_inner_run = next(subfolders_with_file(HISTORY_FILE, folder), None)
     history = (first_inner_run or folder) / HISTORY_FILE
     with suppress(OSError, EOFError, ValueError, TypeError), open_stored(history) as file:
         recorded = parse_event(file.readline()).get("started_utc")
         return datetime.fromisoformat(recorded).astimezone(UTC)
 
-    # A simulated run records no date, so that the same run always has the same bytes.
+    # A simulated run records no date, so that the same run always has the same bytes. Its folder
+    # has one, unless the user named it. The date of its files would be that of their last copy.
+    stamp, _, _ = folder.name.partition("-")
+    with suppress(ValueError):
+        return datetime.strptime(stamp, FOLDER_TIME_FORMAT).replace(tzinfo=UTC)
+    return None
+
+
+def _read_date_of_file(folder: Path) -> datetime:
     files = [find_stored(folder / name) for name in (HISTORY_FILE, RESULT_FILE, PLAN_FILE)]
     dated_file = next(filter(None, files), folder)
     return datetime.fromtimestamp(dated_file.stat().st_mtime, UTC)

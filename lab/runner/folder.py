@@ -24,6 +24,9 @@ EXPERIMENT_FILE = "experiment.json"
 INPUTS_FILE = "inputs.json"
 """This file has the digests of the user's files that the experiment names."""
 
+FOLDER_TIME_FORMAT = "%Y%m%dT%H%M%SZ"
+"""Unless the user names a folder, its name begins with the time in this format."""
+
 
 @contextlib.contextmanager
 def run_folder(name: str, out: Path | None, runs_folder: Path, clock: Clock) -> Iterator[Path]:
@@ -65,7 +68,7 @@ def choose_folder(name: str, out: Path | None, runs_folder: Path, clock: Clock) 
     Raises:
         Refused: `out` exists and is not an empty folder, or the disk has too little space.
     """
-    default = runs_folder / f"{clock.utc():%Y%m%dT%H%M%SZ}-{name}"
+    default = runs_folder / f"{clock.utc():{FOLDER_TIME_FORMAT}}-{name}"
     try:
         if out is None:
             folder = _unused_folder_path(default)

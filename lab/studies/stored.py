@@ -4,14 +4,17 @@ A study writes its own page while it runs, so reading it needs no judging. If th
 or of a simulated edge search is missing, it is rendered again from the stored attempts.
 """
 
+import csv
 import json
 import os
+from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
 from lab.core.errors import Refused
+from lab.core.formatting import join_with_and, pluralize
 from lab.experiments.experiment import Experiment
 from lab.report.sweep.attempts import Attempt, AttemptsByVariant
 from lab.report.sweep.page import render_page
@@ -73,6 +76,28 @@ class StoredStudy:
         if self.kind != SWEEP:
             raise self._cannot_show(f"its {self.page_file.name} is missing")
         return self._render_sweep(self._read_sweep())
+
+    def outcome(self) -> str | None:
+        """Return the stored result in a sentence, or None if there is none yet or it is damaged."""
+        with suppress(OSError, csv.Error, *DAMAGED_RECORD_ERRORS):
+            return self._count_verdicts() if self.kind == SWEEP else self._read_edges()
+        return None
+
+    def _count_verdicts(self) -> str | None:
+        with (self.folder / results.CSV_FILE).open(encoding="utf-8", newline="") as file:
+            counts = Counter(row["verdict"] or "unknown" for row in csv.DictReader(file))
+        if not counts:
+            return None
+        verdicts = [f"{count:,} {verdict}" for verdict, count in counts.most_common()]
+        return f"{pluralize(counts.total(), 'run')}: {join_with_and(verdicts)}"
+
+    def _read_edges(self) -> str:
+        sentences = []
+        for arm in json.loads((self.folder / "edge.json").read_bytes())["arms"]:
+            first_sentence, _, _ = str(arm["answer"]).removesuffix(".").partition(". ")
+            prefix = f"{arm['arm']}: " if arm["arm"] else ""
+            sentences.append(f"{prefix}{first_sentence}.")
+        return " ".join(sentences)
 
     def summary_lines(self, columns: int) -> list[str]:
         """Return a sweep's result for one screen. Any other study has it only on its page."""

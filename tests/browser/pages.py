@@ -73,6 +73,7 @@ def follow_dots_to_reports_and_logs(page: Any) -> dict[str, dict[str, str]]:
         page.goto(sweep)
         page.locator(f'.figure .runs a[href="{href}"]').first.click()
         page.locator("#overview").wait_for()
+        page.wait_for_load_state()  # The list of logs is at the end of a long page.
 
         logs = logs_by_run[href.removesuffix("/report.html")] = {}
         for name in page.locator("#service-logs a").all_inner_texts():
