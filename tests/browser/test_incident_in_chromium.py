@@ -7,7 +7,7 @@ import pytest
 
 from lab.backends.judging import judge_and_report
 from lab.core.paths import project
-from tests.browser.pages import NEEDS_CHROMIUM, open_page
+from tests.browser.pages import NEEDS_CHROMIUM, open_page, write_file
 
 pytestmark = NEEDS_CHROMIUM
 BOTTOM = "part => part.getBoundingClientRect().bottom"
@@ -89,6 +89,17 @@ def test_a_failed_cure_is_told_as_one_and_each_link_has_one_chain_of_causes(brow
         gossip_charts = page.locator("#fold-gossip")
         assert "simulated members peak 70 per s" in words(gossip_charts.locator("#panel-joins"))
         assert "Gossip churn before simulated members came" in words(gossip_charts)
+
+
+def test_a_comparison_begins_with_all_that_could_explain_it(browser, runs, tmp_path):
+    _, html = runs["cured"].compare(runs["failed-cure"])
+    with open_page(browser, write_file(tmp_path / "diff.html", html).as_uri()) as page:
+        assert words(page.locator("#changes")).endswith("runbook.0.key new → unchanged.")
+        assert "CPU caps of app nodes" in words(page.locator("#confounders"))
+
+        assert "2,010 stale members" in words(page.locator("#overview-2 .gossip"))
+        scales = [words(page.locator(f"#overview-{side} .gossip .level")) for side in (1, 2)]
+        assert scales == ["10,000 5,000"] * 2
 
 
 def test_a_saved_image_has_the_name_of_its_run_and_says_what_was_simulated(browser, runs):

@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from lab.core import screen
+from lab.report.diff.confounders import find_confounders
 from lab.report.diff.rows import DiffRow
 from lab.report.diff.sides import (
     AlignedRun,
@@ -93,6 +94,7 @@ def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
         sides=[(run, summarize_run(run.history, run.verdict)) for run in sides],
         title=_title(first, second),
         changes=changed_settings(first, second),
+        confounders=find_confounders(first, second),
         tables=build_diff_tables(first, second),
         marks=link_marks,
         caveat=SINGLE_RUN_CAVEAT,

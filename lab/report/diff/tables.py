@@ -25,6 +25,9 @@ FIGURES_TITLE = "Figures of the cascade"
 LOG_LINES_TITLE = "Log lines"
 REQUESTS_TITLE = "Users' requests"
 
+FIELDS_OF_JUDGING = ("expected.", "hypothesis_links", "recovery_s_min", "stop_early")
+"""These fields say how a run is judged and when it ends. They change nothing on the platform."""
+
 _IGNORED_SETTINGS = ("started_utc", "command", "title", "hypothesis", "adaptable")
 """These settings only describe a run, or the origin of its values. Nested ones with such a name,
 such as a shipper's command, are compared."""
@@ -62,7 +65,7 @@ def changed_settings(first: AlignedRun, second: AlignedRun) -> list[DiffRow]:
     rows = []
     for row in _pair_cells(_setting_cells, first, second):
         group, _, name = row.what.partition(".")
-        is_description = name == "name" or name.startswith("expected.")
+        is_description = name == "name" or name.startswith(FIELDS_OF_JUDGING)
         is_users_choice = group == "experiment" and not is_description and name not in chosen_by_lab
         if is_users_choice and _is_changed(row):
             rows.append(row._replace(what=name))
@@ -182,8 +185,7 @@ def _link_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
         firings.append(_time_row(title, a_s, b_s, link_a.status, link_b.status))
 
         if link_a.peak is not None or link_b.peak is not None:
-            ratio = f"x {link_b.peak / link_a.peak:.2g}" if link_a.peak and link_b.peak else ""
-            peaks.append(DiffRow(title, _peak_cell(link_a), _peak_cell(link_b), ratio))
+            peaks.append(_peak_row(title, link_a, link_b))
 
         if "fired" in (link_a.status, link_b.status):
             a_s = first.to_common_clock(link_a.recovered_at_s)
@@ -210,6 +212,15 @@ def _time_row(
 
 def _no_recovery_cell(result: LinkResult) -> str:
     return "not before the run ended" if result.status == "fired" else "-"
+
+
+def _peak_row(title: str, link_a: LinkResult, link_b: LinkResult) -> DiffRow:
+    # Link 5 counts stale members if simulated ones came, and otherwise measures the real churn.
+    if link_a.unit != link_b.unit:
+        return DiffRow(title, link_a.reason, link_b.reason, "different measures")
+
+    ratio = f"x {link_b.peak / link_a.peak:.2g}" if link_a.peak and link_b.peak else ""
+    return DiffRow(title, _peak_cell(link_a), _peak_cell(link_b), ratio)
 
 
 def _peak_cell(result: LinkResult) -> str:

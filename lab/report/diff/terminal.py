@@ -16,6 +16,7 @@ from lab.report.diff.page import SINGLE_RUN_CAVEAT
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.diff.sides import AlignedRun
 from lab.report.diff.tables import (
+    FIELDS_OF_JUDGING,
     FIGURES_TITLE,
     FIRING_TITLE,
     LIMITS_TITLE,
@@ -31,8 +32,6 @@ RESULTS_SHOWN = (FAILOVERS_TITLE, LIMITS_TITLE, FIGURES_TITLE, FIRING_TITLE)
 
 SETTINGS_SHOWN_MAX = 6
 CELL_COLUMNS_MAX = 22
-_FIELDS_OF_JUDGING = ("expected.", "hypothesis_links", "recovery_s_min", "stop_early")
-"""These fields say how a run is judged and when it ends. They change nothing on the platform."""
 _EXPERIMENT_PREFIX = "experiment."
 _VERSIONS_PREFIX = "versions."
 
@@ -95,7 +94,7 @@ def _main_settings(settings: Sequence[DiffRow]) -> list[DiffRow]:
             # A version that only one run recorded may have been the same in both.
             rows.append(row)
 
-    rows = [row for row in rows if not row.what.startswith(_FIELDS_OF_JUDGING)]
+    rows = [row for row in rows if not row.what.startswith(FIELDS_OF_JUDGING)]
 
     hidden_count = len(rows) - SETTINGS_SHOWN_MAX
     if hidden_count > 0:

@@ -23,7 +23,7 @@ from lab.report.diff.sides import (
     common_axis,
     overlay_charts,
 )
-from lab.report.diff.tables import build_diff_tables
+from lab.report.diff.tables import build_diff_tables, changed_settings
 from lab.report.diff.terminal import screen_lines
 from tests.support import histories
 from tests.support.fix_runs import COLLAPSE
@@ -174,6 +174,21 @@ def test_a_link_that_fired_by_another_sign_than_its_measure_has_no_peak_to_compa
         one, verdict=with_link(one.verdict, 7, status="fired", reason=calm, **quiet)
     )
     assert row("Links: peak", "7 Vault down", (told, pair()[1])).first == calm
+
+
+def test_peaks_in_different_units_are_not_compared() -> None:
+    first, second = pair()
+    poisoned = with_link(first.verdict, 5, unit="members", peak=1760, reason="it was poisoned")
+    gossip = row(
+        "Links: peak", "5 Gossip churns", (dataclasses.replace(first, verdict=poisoned), second)
+    )
+    assert (gossip.first, gossip.change) == ("it was poisoned", "different measures")
+
+
+def test_what_changes_the_platform_is_named_and_how_a_run_is_judged_is_not() -> None:
+    first = with_settings("A", hypothesis_links=[3], rest_of_pool={"members": 41000})
+    second = with_settings("B", hypothesis_links=[3, 4], rest_of_pool={"members": 100})
+    assert [each.what for each in changed_settings(first, second)] == ["rest_of_pool.members"]
 
 
 def with_settings(letter: str, **settings: object) -> AlignedRun:
