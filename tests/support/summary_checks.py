@@ -40,7 +40,7 @@ class Facts:
         return sum(failures), len(failures)
 
     def failed_before_action(self):
-        action_s = self.history.first_event("action", change="started").at_s
+        action_s = self.action_s()
         return sum(
             each.value for each in self.later("requests_failed_ratio") if each.at_s < action_s
         )
@@ -55,6 +55,15 @@ class Facts:
     def quiet_nodes(self):
         flooded = self.history.first_event("backlog", state="pause")["nodes"]
         return self.app_nodes() - set(flooded)
+
+    def lost_quiet_nodes(self):
+        """Leave out those that fell after an action only if the summary says that it does."""
+        is_cut = "Before the operator acted" in told(self.history, self.verdict)
+        until_s = self.action_s() if is_cut else self.times.end_s
+        return self.quiet_nodes() & {n for n, at_s in self.lost_at_s().items() if at_s <= until_s}
+
+    def action_s(self):
+        return self.history.first_event("action", change="started").at_s
 
     def app_nodes(self):
         nodes = {event["node"] for event in self.history.events_of("node")}
@@ -84,11 +93,12 @@ CLAIMS = {
     r"lost a part of its nodes": lambda facts: facts.app_nodes() - facts.lost_at_s().keys(),
     r"lost all of its app nodes": lambda facts: facts.app_nodes() <= facts.lost_at_s().keys(),
     r"The platform collapsed": Facts.has_collapsed,
-    r"without the backlog stayed Ready": lambda facts: facts.quiet_nodes().isdisjoint(
-        facts.lost_at_s()
+    r"without the backlog stayed Ready": lambda facts: not facts.lost_quiet_nodes(),
+    r"\((\d+) after the operator acted": lambda facts, n: (
+        n == sum(at_s > facts.action_s() for at_s in facts.lost_at_s().values())
     ),
     r"(\d+) (?:of the \d+ )?nodes? without the backlog fell": lambda facts, n: (
-        n == len(facts.quiet_nodes() & facts.lost_at_s().keys())
+        n == len(facts.lost_quiet_nodes())
     ),
     r"(\d+) of (\d+) pods were evicted": lambda facts, n, of: (
         n <= min(of, facts.rise("evictions_total"))

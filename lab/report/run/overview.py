@@ -347,7 +347,7 @@ class Overview:
         stale = self._on_axis(self.history.samples("gossip_phantoms", "pool"))
         top = max(came_count, peak_value(stale) or 0, PHANTOMS_MIN, self.members_scale)
         curve = replace(
-            linear_curve(stale, self.time, "bad", "", top),
+            linear_curve(stale, self.time, self._gossip_tone, "", top),
             context=linear_curve(came, self.time, "soft", "", top),
             labels=("stale", "simulated"),
         )
@@ -362,13 +362,17 @@ class Overview:
         figure = pluralize(gossip.evidence["phantoms_peak"], "stale member")
         return replace(row, figure=figure, is_bad=True)
 
+    @property
+    def _gossip_tone(self) -> str:
+        return "bad" if self._has_fired(GOSSIP_LINK) else "good"
+
     def _churn_row(self) -> Row | None:
         shares = self._on_axis(churn_share(self.history, self._times)) if self._times else []
         peak_share = peak_value(shares)
         if peak_share is None:
             return None
 
-        curve = linear_curve(shares, self.time, "bad", "share", top=max(peak_share, 1))
+        curve = linear_curve(shares, self.time, self._gossip_tone, "share", top=max(peak_share, 1))
         row = Row("gossip", f"Gossip members changed in {CHURN_WINDOW_S} s", curve=curve)
 
         gossip = self._result(GOSSIP_LINK)

@@ -6,6 +6,7 @@ trigger, and `ending` the recovery. The summary tells what was measured, and the
 *doubt* (another possible explanation) makes uncertain. `five_sentences` chooses what fits.
 """
 
+import math
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 
@@ -22,6 +23,7 @@ from lab.checkers.links.link_numbers import (
 )
 from lab.checkers.links.metastable import first_failure_s
 from lab.checkers.links.node_starved import kept_cpu_share
+from lab.checkers.links.nodes_not_ready import first_loss_times_s
 from lab.checkers.links.table import LINKS
 from lab.checkers.node_losses import find_node_losses
 from lab.checkers.poison import first_arrival_at_s, was_poisoned
@@ -241,21 +243,9 @@ def _describe_cascade(
     history: History, times: RunTimes, verdict: Verdict, changes: Sequence[PodChange]
 ) -> list[Sentence]:
     """Say what came before the first effect, which links fired, and how the run ended."""
-    clauses = _clauses_by_fired_link(verdict.links, times)
     failed_s = first_failure_s([result for result in verdict.links if result.status == "fired"])
+    clauses = _cascade_clauses(history, times, verdict, failed_s)
     starved = verdict.link(STARVATION_LINK)
-
-    if failed_s is not None and starved.fired_at_s is not None:
-        starved_before_trigger = starved.fired_at_s < first_trigger_s(history, verdict)
-        if starved_before_trigger and starved.fired_at_s < failed_s:
-            del clauses[STARVATION_LINK]  # The sentence tells what followed the trigger.
-
-    if STARVATION_LINK in clauses and NODE_LOSS_LINK in clauses:
-        # A lost node implies a starved one, so only the CPU that it kept is news.
-        del clauses[STARVATION_LINK]
-        if (kept := kept_cpu_share(starved, times)) is not None:
-            share = number(kept, "share")
-            clauses[STARVATION_LINK] = f"kubelet and runtime kept {share} of their usual CPU"
 
     first_effect_s = starved.fired_at_s if failed_s is None else failed_s
     changes_s = [change.event.at_s for change in changes]
@@ -296,6 +286,33 @@ def _describe_cascade(
     return [first, *middle, *ranked(_as_sentence([services], outcome), Rank.ESSENTIAL)]
 
 
+def _cascade_clauses(
+    history: History, times: RunTimes, verdict: Verdict, failed_s: float | None
+) -> dict[int, str]:
+    """Return a clause for each link that fired. `failed_s` is the platform's first failure."""
+    clauses = _clauses_by_fired_link(verdict.links, times)
+    starved = verdict.link(STARVATION_LINK)
+
+    if failed_s is not None and starved.fired_at_s is not None:
+        starved_before_trigger = starved.fired_at_s < first_trigger_s(history, verdict)
+        if starved_before_trigger and starved.fired_at_s < failed_s:
+            del clauses[STARVATION_LINK]  # The sentence tells what followed the trigger.
+
+    if STARVATION_LINK in clauses and NODE_LOSS_LINK in clauses:
+        # A lost node implies a starved one, so only the CPU that it kept is news.
+        del clauses[STARVATION_LINK]
+        if (kept := kept_cpu_share(starved, times)) is not None:
+            share = number(kept, "share")
+            clauses[STARVATION_LINK] = f"kubelet and runtime kept {share} of their usual CPU"
+
+    disruption_s = first_disruption_s(verdict.recovery)
+    if NODE_LOSS_LINK in clauses and disruption_s is not None:
+        losses_s = first_loss_times_s(history, times).values()
+        if later := sum(at_s > disruption_s for at_s in losses_s):
+            clauses[NODE_LOSS_LINK] += f" ({later:,} after the operator acted)"
+    return clauses
+
+
 def _describe_gossip(
     history: History, verdict: Verdict, clauses: Mapping[int, str]
 ) -> tuple[str, set[int]]:
@@ -334,16 +351,21 @@ def _describe_quiet_nodes(history: History, verdict: Verdict) -> str:
     if result.status != "fired" or not quiet:
         return ""
 
-    losses = read_quiet_losses(result.evidence)
+    # A node that fell after an operator began to replace the pods shows no spread of the failure.
+    disruption_s = first_disruption_s(verdict.recovery) or math.inf
+    all_losses = read_quiet_losses(result.evidence)
+    losses = [loss for loss in all_losses if loss.at_s < disruption_s]
+    period = "" if losses == all_losses else "before the operator acted, "
+
     subject = f"the {pluralize(len(quiet), 'node')} without the backlog"
     if not losses:
-        return _as_sentence([f"{subject} stayed Ready"])
+        return _as_sentence([f"{period}{subject} stayed Ready"])
 
     first = offset(losses[0].at_s - IncidentClock.from_history(history).zero_s)
     when = f"at {first}" if len(losses) == 1 else f"from {first} on"
     if len(losses) < len(quiet):
         subject = f"{len(losses):,} of {subject}"
-    return _as_sentence([f"{subject} fell {when}; {describe_cause(losses)}"])
+    return _as_sentence([f"{period}{subject} fell {when}; {describe_cause(losses)}"])
 
 
 def _cluster_clauses_that_fit(clauses: Mapping[int, str], room: int) -> list[str]:

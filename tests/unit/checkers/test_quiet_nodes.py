@@ -39,6 +39,15 @@ def told(story):
     return summarize_run(*story.judged()).replace(NBSP, " ")
 
 
+def test_a_node_that_fell_after_a_redeployment_is_no_spread_of_the_failure():
+    story = fallen(0.12, 0.09, 0.02, 0.003).asking(hold=True)
+    story.add(
+        FELL_AT_S - 1, "action", action="new-gossip-key", change="started", number=1, step=None
+    )
+    assert "NotReady (1 after the operator acted)" in told(story)
+    assert "Before the operator acted, the 2 nodes without the backlog stayed Ready" in told(story)
+
+
 def test_the_verdict_says_which_quiet_nodes_fell_and_when():
     link = fallen(0.12, 0.09, 0.02, 0.003).link(3).as_measured()
     (loss,) = link.evidence["quiet_nodes_lost"]
