@@ -332,7 +332,7 @@ def test_a_fix_that_prevents_evictions_adds_no_member(fix: str, links: set[int])
 
 @pytest.mark.parametrize(
     ("changes", "backlog_s"),
-    [([], 490), (["workload.drain_s=110"], 600), (["workload.backlog_s=500"], 500)],
+    [([], 600), (["workload.drain_s=90"], 490), (["workload.backlog_s=500"], 500)],
 )
 def test_the_backlog_follows_the_time_to_drain_unless_it_is_set(changes, backlog_s) -> None:
     assert with_sized_backlog(load_experiment("cascade", changes)).workload.backlog_s == backlog_s

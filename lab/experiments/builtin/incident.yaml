@@ -3,7 +3,7 @@ extends: cascade
 name: incident
 title: The cascade poisons the gossip pool, and a new gossip key cures it
 
-recovery_s: 600
+recovery_s: 840   # The key comes after up to 5 minutes, and the small nodes need as long to replace their pods.
 recovery_ends_early: true
 
 runbook:
