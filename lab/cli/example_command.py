@@ -1,6 +1,6 @@
 """Defines `lab example`, which shows a real result without containers.
 
-The package contains three recordings: a cascade, a shipper test and a shipper fix. The command
+The package contains recordings of three runs, of a shipper test and of a shipper fix. The command
 copies one of them into `runs/` and writes its report, so that all other commands can read it.
 """
 
@@ -25,6 +25,10 @@ EXAMPLES_FOLDER = Path(__file__).parents[1] / "examples"
 RECORDED_RUN_FOLDER = EXAMPLES_FOLDER / "run"
 """The output of `make cascade`, without the services' logs and the files made from the history."""
 
+RECORDED_ORDINARY_DAY_FOLDER = EXAMPLES_FOLDER / "ordinary-day"
+RECORDED_LONG_FLOOD_FOLDER = EXAMPLES_FOLDER / "long-flood"
+"""These two runs are for `lab alerts`, and their commands are in docs/cascade/alerts.md."""
+
 RECORDED_SHIPPER_TEST_FOLDER = EXAMPLES_FOLDER / "shipper-test"
 """The history of a shipper test, whose command is in docs/shippers/results.md."""
 
@@ -33,9 +37,14 @@ RECORDED_FIX_FOLDER = EXAMPLES_FOLDER / "shipper-fix"
 
 OutOption = Annotated[
     Path | None,
-    path_option(
-        "folder of the run; default: runs/example, runs/example-shippers or runs/example-fix"
-    ),
+    path_option("folder of the copy; default: runs/example, or runs/example-OPTION"),
+]
+OrdinaryDayOption = Annotated[
+    bool, flag("--ordinary-day", "copy a run of ordinary-day, on which no alert should fire")
+]
+LongFloodOption = Annotated[
+    bool,
+    flag("--long-flood", "copy a flood of 25 minutes under Kubernetes' default timers"),
 ]
 ShippersOption = Annotated[
     bool,
@@ -52,6 +61,7 @@ FixOption = Annotated[
 @register_command(
     "lab example",
     "lab example --open",
+    "lab example --long-flood",
     "lab example --shippers",
     "lab example --fix",
     see=("lab why", "lab watch", "lab diff", "lab serve"),
@@ -61,6 +71,8 @@ def example(
     out: OutOption = None,
     open_page: OpenBrowserOption = False,
     *,
+    ordinary_day: OrdinaryDayOption = False,
+    long_flood: LongFloodOption = False,
     shippers: ShippersOption = False,
     fix: FixOption = False,
 ) -> None:
@@ -69,8 +81,8 @@ def example(
     Writes its report too. Needs no containers and no network. `--open` replays the run in the
     browser until Ctrl-C, or opens a fix's report.
     """
-    if shippers and fix:
-        cause = "--shippers and --fix are two examples"
+    if sum([ordinary_day, long_flood, shippers, fix]) > 1:
+        cause = "--ordinary-day, --long-flood, --shippers and --fix each name another example"
         raise Refused("copy the example", cause, Command("lab example --fix"))
 
     console = terminal()
@@ -83,6 +95,11 @@ def example(
         folder = _copy_recording(RECORDED_SHIPPER_TEST_FOLDER, out or Path("runs/example-shippers"))
         judge_folder(folder).finish(console)
         next_step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
+    elif ordinary_day or long_flood:
+        recording = RECORDED_ORDINARY_DAY_FOLDER if ordinary_day else RECORDED_LONG_FLOOD_FOLDER
+        folder = _copy_recording(recording, out or Path(f"runs/example-{recording.name}"))
+        print_summary(judge_and_report(folder), console)
+        next_step = (f"lab alerts {quote(str(folder))}", "test alerts on it")
     else:
         folder = _copy_recording(RECORDED_RUN_FOLDER, out or Path("runs/example"))
         print_summary(judge_and_report(folder), console)

@@ -184,3 +184,22 @@ def test_prometheus_accepts_the_labs_rules_and_each_has_a_next_step():
     file = project() / OWN_RULES
     subprocess.run(["promtool", "check", "rules", file], check=True, capture_output=True)
     assert all(rule.annotations["next_step"] for rule in load_rules([file]))
+
+
+@needs_prometheus
+def test_the_labs_rules_are_quiet_on_the_recorded_ordinary_day(lab):
+    assert "expected held: as expected" in lab("example", "--ordinary-day").text
+    (run,) = api.check_alerts("runs/example-ordinary-day").runs
+    assert [alert.status for alert in run.alerts] == ["quiet"] * 7
+
+
+@needs_prometheus
+def test_an_alert_that_waits_15_minutes_fires_on_the_recorded_long_flood_but_too_late(
+    lab, tmp_path
+):
+    assert lab("example", "--long-flood").code == 0
+    not_ready = 'kube_node_status_condition{condition="Ready", status="true"} == 0'
+    file = rule_file(tmp_path, {"alert": "NotReady", "expr": not_ready, "for": "15m"})
+    (run,) = api.check_alerts("runs/example-long-flood", rules=[file]).runs
+    assert run.alerts[0].lead_s == pytest.approx(-900, abs=15)
+    assert run.warned_in_time is False
