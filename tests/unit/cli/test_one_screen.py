@@ -168,7 +168,9 @@ def test_the_report_of_a_fix_opens_with_its_effect_and_its_cost_also_when_writte
     lab(*shlex.split(f"run {SIM} --set steady_s=20 --fix sidecar-limit --out fixed"))
     first = (tmp_path / "fixed" / "report.html").read_text()
     header = first.partition("<header")[2].partition("</header>")[0]
-    assert re.search(r"(?s)<h1>With sidecar-limit, the platform held, as expected.</h1>.*sidecar-limit", header)
+    assert re.search(
+        r"(?s)<h1>With sidecar-limit, the platform held, as expected.</h1>.*sidecar-limit", header
+    )
     assert re.search(
         r"(?s)with the fix.*logs arrive late",
         first.partition('id="overview"')[2].partition('id="chain"')[0],
