@@ -27,10 +27,12 @@ METRICS_CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 LOG_CONTENT_TYPE = "text/plain; charset=utf-8"
 _LOG_FILE_NAME = re.compile(r"[\w.-]+\.log")
 _LINK_TO_LIST = (
+    # The style is inside the link's element, which is all that a live page keeps when it rebuilds.
+    b'<nav id="all-runs" aria-label="Site">'
     b"<style>#all-runs { padding: 4px 12px 0; font-size: 12px; }"
     b".large #all-runs { display: none; }"
     b"@media (min-width: 1300px) { #all-runs { position: absolute; } }</style>"
-    b'<nav id="all-runs" aria-label="Site"><a href="/">&larr; All runs</a></nav>'
+    b'<a href="/">&larr; All runs</a></nav>'
 )
 """The link has its own style, because older pages know nothing of it. It stands above the page, or
 in the margin of a window that is wide enough."""
