@@ -44,7 +44,7 @@ OrdinaryDayOption = Annotated[
 ]
 LongFloodOption = Annotated[
     bool,
-    flag("--long-flood", "copy a flood of 25 minutes under Kubernetes' default timers"),
+    flag("--long-flood", "copy a flood of 22 minutes under Kubernetes' default timers"),
 ]
 ShippersOption = Annotated[
     bool,

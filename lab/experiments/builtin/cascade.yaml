@@ -24,7 +24,7 @@ workload:
   lines_per_request: 150  # Each pod writes 60 lines a second. More would raise the caps, which follow the steady use.
   backlog_s: 600          # The lab adapts this to the cost of a line, so that shipping it takes drain_s on any machine.
   backlog_nodes_share: 0.6  # Three of the five nodes are flooded, so that the failure can spread to the others.
-  drain_s: 110            # This still gives the whole chain on cores that become a quarter faster in the flood.
+  drain_s: 110            # A quarter less still gave the whole chain, which leaves room for cores that become faster.
   through: balancer
 
 shape:
