@@ -12,6 +12,7 @@ from lab.core.errors import Refused
 from lab.core.nodes import CAP_MULTIPLE_LOWEST
 from lab.experiments.experiment import Experiment
 from lab.platform.cluster import pinned_cores
+from lab.platform.gossip_pool import CONSUL_SERVERS
 from lab.sizing.measure import CpuUse
 
 RESERVED_CORES = 0.4
@@ -27,6 +28,8 @@ POISONED_MULTIPLE = 3.9
 """While the gossip pool is poisoned, everything but the app nodes uses this multiple of the core
 node's use at rest. That node takes half of it, because Consul's servers reach their caps. The rest
 goes to the control plane, the stand-in and the lab, which are as slow on a slow machine."""
+POISONED_CONSUL_MULTIPLE = 3.0
+"""That figure includes Consul's servers at this multiple of their use. Larger caps come on top."""
 POISONED_IDLE_CORES = 0.15
 """With less idle CPU, app nodes wait for their core, and get less than their caps."""
 
@@ -94,10 +97,14 @@ class CpuBudget:
             raise self._refusal(use, lowest)
         return multiple
 
-    def multiple_for_poisoned_pool(self, use: CpuUse, asked: float, lowest: float) -> float:
+    def multiple_for_poisoned_pool(
+        self, use: CpuUse, asked: float, lowest: float, consul_multiple: float
+    ) -> float:
         """Return the highest multiple that leaves the machine idle time, or else `lowest`."""
         usable_cores = self.cores + RESERVED_CORES - POISONED_IDLE_CORES
-        app_cores = usable_cores - POISONED_MULTIPLE * use.core_cores
+        extra_multiple = max(0.0, consul_multiple - POISONED_CONSUL_MULTIPLE)
+        extra_consul_cores = CONSUL_SERVERS * extra_multiple * use.consul_cores
+        app_cores = usable_cores - POISONED_MULTIPLE * use.core_cores - extra_consul_cores
 
         for multiple in (asked, *_tenths_down(asked, lowest)):
             if self.app_nodes * multiple * use.app_cores <= app_cores:

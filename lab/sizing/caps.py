@@ -118,7 +118,9 @@ class CapPlanner:
         shape = self._shape
         multiple = shape.cap_multiple
         if self._has_stand_in:
-            multiple = self._budget.multiple_for_poisoned_pool(use, multiple, self._lowest_multiple)
+            multiple = self._budget.multiple_for_poisoned_pool(
+                use, multiple, self._lowest_multiple, shape.consul_cap_multiple
+            )
         multiple = self._budget.highest_multiple(use, multiple, self._lowest_multiple)
 
         core_node_multiple = CORE_NODE_MULTIPLE

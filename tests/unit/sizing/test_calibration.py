@@ -166,6 +166,11 @@ def test_a_slow_machine_runs_with_the_highest_multiple_that_fits_and_says_so(
     ) == (multiple != 2.4)
 
 
+def test_larger_consul_servers_take_their_cpu_from_the_app_nodes_of_a_full_machine(start):
+    world = start(Machine(speed=1.21), "shape.consul_cap_multiple=4.5")
+    assert world.experiment.shape.cap_multiple == 2.2  # It is 2.4 with the usual servers.
+
+
 def test_the_use_of_the_control_that_was_refused_three_times_fits_now(start):
     (machine := Machine(speed=0.12 / 0.115)).core_cores = 0.46
     assert start(machine, name="ordinary-day").experiment.shape.cap_multiple == 2
