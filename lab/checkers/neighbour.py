@@ -8,7 +8,8 @@ The neighbour is *poisoned* if its nodes stay healthy, but its agents see the po
 slowly. If one of its own nodes fails, the trouble of its agents proves nothing about the pool.
 
 That is different once a stand-in's members come, because their gossip is then the only new load on
-the neighbour's nodes. If a node becomes NotReady after that, the neighbour is *lost*.
+the neighbour's nodes. If a node then reaches its CPU cap and becomes NotReady, the neighbour is
+*lost*. A node that fails below its cap may have lacked the machine's CPU, and not its own.
 """
 
 from collections.abc import Sequence
@@ -20,6 +21,7 @@ from pydantic import Field
 from lab.checkers.links import consul_slow, gossip_churn, node_starved, nodes_not_ready
 from lab.checkers.poison import first_arrival_at_s
 from lab.checkers.pool import Pool, measure_pool_recovery
+from lab.checkers.quiet_nodes import THROTTLED_RATIO_MIN
 from lab.checkers.result import LinkResult, VerdictPart
 from lab.checkers.run_times import RunTimes
 from lab.checkers.sight import without_unseen_claims
@@ -158,6 +160,8 @@ def _condition_and_reason(
         return "unknown", f"its own nodes had trouble: {_describe_links(node_failures)}"
 
     stayed_ready = _nodes_stayed_ready(results)
+    if stayed_ready is False and not _has_reached_cap(results):
+        return "unknown", "a node became NotReady below its CPU cap, so the machine may be too busy"
     if stayed_ready is False:
         trouble = _describe_links(fired)
         return "lost", f"it had no fault, but failed after the stand-in's members came: {trouble}"
@@ -169,6 +173,12 @@ def _condition_and_reason(
     if unknown:
         return "unknown", _describe_links(unknown)
     return "calm", "its nodes stayed Ready, its agents saw no churn and answered as before"
+
+
+def _has_reached_cap(results: Sequence[LinkResult]) -> bool:
+    (starvation,) = (result for result in results if result.link == node_starved.LINK.number)
+    throttled_ratio: float = starvation.evidence.get("throttled_ratio_peak") or 0.0
+    return throttled_ratio >= THROTTLED_RATIO_MIN
 
 
 def _fired_before(result: LinkResult, first_arrival_s: float | None) -> bool:

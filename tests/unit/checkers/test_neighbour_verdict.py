@@ -115,7 +115,15 @@ def test_a_node_that_fails_under_the_gossip_of_a_stand_in_is_a_result(
     run = beside_stand_in(phantoms, pool)
     if not_ready_at_s:
         run.add(not_ready_at_s, "neighbour_node", node=NODES[1], ready="Unknown")
+        run.during("neighbour_node_throttled_ratio", NODES[1], (80, 110), 1.0, 0.0)
 
     neighbour = run.verdict().evidence.neighbour
     assert (neighbour.condition, neighbour.nodes_stayed_ready) == (condition, not not_ready_at_s)
     assert reason in neighbour.reason
+
+
+def test_a_neighbour_that_fails_below_its_cap_says_nothing_about_its_spare_cpu() -> None:
+    run = beside_stand_in(400).add(100, "neighbour_node", node=NODES[1], ready="Unknown")
+    neighbour = run.verdict().evidence.neighbour
+    assert (neighbour.condition, neighbour.nodes_stayed_ready) == ("unknown", False)
+    assert "below its CPU cap" in neighbour.reason
