@@ -21,6 +21,7 @@ STRESSED_NODES_MAX = 5
 
 UNSUPPORTED_FIELDS = (
     "workload.agents_per_pod",
+    "workload.app_nodes",
     "workload.gossip_slowdown",
     "workload.logging",
     "workload.consul_and_vault",

@@ -55,6 +55,7 @@ def check_consistency(experiment: ExperimentFields, known_links: Collection[int]
     _check_rest_of_pool(experiment)
     _check_neighbour(experiment)
     _check_clusters(experiment)
+    _check_smaller_cluster(experiment)
     _check_limits(experiment)
     _check_recovery_length(experiment)
     if not is_stored:
@@ -230,6 +231,19 @@ def _check_faults_of_first_cluster(experiment: ExperimentFields) -> None:
                 f"faults.{index}.nodes ({fault.nodes}) must be at most {nodes_max}, "
                 "to stay within the first cluster"
             )
+
+
+def _check_smaller_cluster(experiment: ExperimentFields) -> None:
+    if not experiment.workload.app_nodes:
+        return
+
+    # After a killed run, `lab heal` would try to undo them on all nodes of kind-config.yaml.
+    has_other_faults = any(fault.fault != "pause-broker" for fault in experiment.faults)
+    if has_other_faults or experiment.runbook or experiment.hold:
+        raise ValueError(
+            "workload.app_nodes must be 0 with a runbook, with hold, "
+            "or with a fault other than pause-broker"
+        )
 
 
 def _check_limits(experiment: ExperimentFields) -> None:

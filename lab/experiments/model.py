@@ -105,6 +105,13 @@ class Workload(Strict):
         le=5000,
         description="workload pods on all app nodes together; more than 110 only with --context",
     )
+    app_nodes: Annotated[int, _REPLACES_NODES] = Field(
+        0,
+        ge=0,
+        le=5,
+        description="app nodes of a smaller cluster, which replaces the lab's until a run needs "
+        "another; 0 for all nodes of kind-config.yaml",
+    )
     agents_per_pod: Annotated[int, _UNSIMULATED_LOAD] = Field(
         1,
         ge=1,

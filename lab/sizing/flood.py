@@ -92,7 +92,7 @@ def planned_length_s(
 
 
 def _nodes_with_pods(workload: Workload) -> int:
-    return min(APP_NODES, workload.pods)
+    return min(workload.app_nodes or APP_NODES, workload.pods)
 
 
 def _shipped_lines_per_s(cap_cores: float, use: "CpuUse", line_cpu_s: float) -> float:

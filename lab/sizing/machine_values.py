@@ -146,4 +146,6 @@ def _estimate_use(calibrated: CpuUse, pods: int, nodes: int) -> CpuUse:
 
 
 def _app_node_count(experiment: Experiment) -> int:
-    return experiment.clusters.app_nodes if experiment.clusters.count > 1 else APP_NODES
+    if experiment.clusters.count > 1:
+        return experiment.clusters.app_nodes
+    return experiment.workload.app_nodes or APP_NODES

@@ -108,6 +108,9 @@ def _offline_cluster(experiment: Experiment) -> PlatformCluster:
     """Return a cluster with the nodes and ports that the run would have, but no connection."""
     layout = experiment.clusters
     configs = config.group_configs(layout) if layout.count > 1 else [config.main_config()]
+    if app_nodes := experiment.workload.app_nodes:
+        configs = [configs[0].with_app_nodes(app_nodes)]
+
     roles = dict(configs[0].roles)
     for further in configs[1:]:
         roles |= further.roles

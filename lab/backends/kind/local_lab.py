@@ -112,7 +112,7 @@ def ensure_engine_for(console: LabConsole, experiment: Experiment) -> None:
         )
     elif not bring_up.is_up():
         console.text(f"{startup_notice()}. To remove it later: " + Command("lab down"))
-    elif _has_usable_cluster() and build.are_default_parts_current():
+    elif _has_usable_cluster(experiment) and build.are_default_parts_current():
         return
     else:
         _announce_restart_if_light(console)
@@ -126,11 +126,11 @@ def ensure_cluster_for(console: LabConsole, experiment: Experiment) -> None:
     Raises:
         LabError: the cluster does not start.
     """
-    if experiment.clusters.count == 1 and not _has_usable_cluster():
+    if experiment.clusters.count == 1 and not _has_usable_cluster(experiment):
         # The cluster is set up for this experiment, so that the run need not restart its services.
         runtime = prepare.runtime_of(experiment)
         overlay = Overlay.from_experiment(experiment).without_users_objects()
-        _start_cluster(console, runtime, overlay)
+        _start_cluster(console, runtime, overlay, experiment=experiment)
 
 
 def ensure_up_for_shippers(console: LabConsole, overlay: Overlay) -> None:
@@ -163,8 +163,10 @@ def _default_registry() -> str:
     return os.environ.get(REGISTRY_VARIABLE, "")
 
 
-def _has_usable_cluster() -> bool:
-    return bring_up.is_up() and not is_light() and not bring_up.why_unusable(open_clusters()[0])
+def _has_usable_cluster(experiment: Experiment) -> bool:
+    if not bring_up.is_up() or is_light():
+        return False
+    return not bring_up.why_unusable(prepare.cluster_for(experiment, open_clusters()))
 
 
 def _ensure_engine_and_images(
@@ -186,14 +188,19 @@ def _ensure_engine_and_images(
 
 
 def _start_cluster(
-    console: LabConsole, runtime: NodeRuntime | None, first: Overlay | None, *, light: bool = False
+    console: LabConsole,
+    runtime: NodeRuntime | None,
+    first: Overlay | None,
+    *,
+    light: bool = False,
+    experiment: Experiment | None = None,
 ) -> bool:
     if runtime is not None:
         build.build_missing(console, build.parts_on_request(console, runtime=runtime))
 
     with run_lock(paths.LOCK, SystemClock()):
         clusters = open_clusters()
-        main_cluster = clusters[0]
+        main_cluster = prepare.cluster_for(experiment, clusters) if experiment else clusters[0]
         main_cluster.nodes.acquire_client_lock()
         prepare.remove_temporary_clusters(console, clusters)  # A killed run may have left them.
         with prioritized(main_cluster):

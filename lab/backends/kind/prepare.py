@@ -48,10 +48,15 @@ def runtime_of(experiment: Experiment) -> NodeRuntime:
 
 
 def cluster_for(experiment: Experiment, clusters: Sequence[KindCluster]) -> KindCluster:
-    """Return the lab's cluster out of `open_clusters()`, or the group that replaces it."""
+    """Return the lab's cluster out of `open_clusters()`, or what replaces it in this run."""
     if _has_group(experiment):
         return ClusterGroup(clusters, experiment.clusters)
-    return clusters[0]
+
+    main = clusters[0]
+    if app_nodes := experiment.workload.app_nodes:
+        smaller = main.config.with_app_nodes(app_nodes)
+        return KindCluster(main.docker, main.nodes.transport, main.clock, smaller)
+    return main
 
 
 def remove_temporary_clusters(
@@ -214,6 +219,7 @@ def _create_neighbours(run: Preparation) -> None:
     for index, neighbour in enumerate(run.neighbours):
         if not neighbour.exists():
             neighbour.create(run.progress)
+            neighbour.docker.set_cpu_weight(neighbour.control, bring_up.HIGH_CPU_SHARES)
             with run.progress.step(f"Setting up the network of {neighbour.name}"):
                 neighbour.connect([run.cluster, *run.neighbours[:index]])
 

@@ -293,7 +293,7 @@ def _why_nodes_unusable(cluster: KindCluster) -> str | None:
     if stopped:
         return f"{len(stopped)} of {len(nodes)} nodes are not running"
     if len(nodes) != len(cluster.roles):
-        return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}, as in kind-config.yaml"
+        return f"it has {len(nodes)} nodes instead of {len(cluster.roles)}"
     if not cluster.kubeconfig.exists():
         return f"{cluster.kubeconfig} is gone"
     if _read_stamp().removesuffix(COLLAPSED_MARK) != _cluster_stamp(cluster):

@@ -101,6 +101,13 @@ class KindConfig:
         """Return a copy that has these nodes instead of its own."""
         return KindConfig({**self.document, "nodes": nodes})
 
+    def with_app_nodes(self, count: int) -> "KindConfig":
+        """Return a copy that has only the first `count` app nodes."""
+        nodes = list(zip(self.roles.values(), self.document["nodes"], strict=True))
+        app_nodes = [node for role, node in nodes if role == "app"]
+        other_nodes = [node for role, node in nodes if role != "app"]
+        return self.with_nodes(other_nodes + app_nodes[:count])
+
     def with_runtime(self, runtime: NodeRuntime) -> "KindConfig":
         """Return a copy in which the app nodes have this container runtime."""
         nodes = [_node_with_runtime(node, runtime) for node in self.document["nodes"]]

@@ -58,7 +58,7 @@ def test_a_cluster_that_lost_nodes_is_not_used(cluster):
     assert bring_up.why_unusable(cluster) == "1 of 7 nodes are not running"
     cluster.docker.states = {}
     cluster.docker.clusters = {"cascade-lab": NODES[:2]}
-    assert bring_up.why_unusable(cluster) == "it has 2 nodes instead of 7, as in kind-config.yaml"
+    assert bring_up.why_unusable(cluster) == "it has 2 nodes instead of 7"
 
 
 @pytest.mark.parametrize(

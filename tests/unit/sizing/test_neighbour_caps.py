@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 
 from lab.experiments.load import load_experiment
+from lab.experiments.traits import calibration_key
 from lab.sizing.budget import cores_for_caps
-from lab.sizing.corrections import can_calibrate
 from lab.sizing.neighbour_caps import cap_neighbour
 from tests.support.fakes import FakeClock
 
@@ -45,5 +45,4 @@ def test_only_a_tight_neighbour_is_as_full_as_the_first_cluster(changes, cap_cor
 def test_the_first_cluster_is_sized_alike_with_both_neighbours():
     roomy, tight = load_experiment("production"), load_experiment("production", TIGHT)
     assert cores_for_caps(roomy, host_cores=2) == cores_for_caps(tight, host_cores=2)
-    assert can_calibrate(roomy)
-    assert can_calibrate(tight)
+    assert calibration_key(roomy) == calibration_key(tight)
