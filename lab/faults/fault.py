@@ -8,7 +8,7 @@ able to heal the fault from those settings alone. The runner calls the methods i
 3. `hit_pods` at each of the `hit_times_s`, and `has_effect` until it is true.
 4. `measure` and `heal`, and then `is_active` until it is false.
 
-docs/developing/extending.md says how to write a fault.
+lab/README.md says how to write a fault.
 """
 
 from abc import ABC, abstractmethod

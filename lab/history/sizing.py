@@ -2,7 +2,7 @@
 
 The sizing gives each node a *cap*, the most CPU that it may use. The cap is a *multiple* of the
 node's use at rest. The history stores the record among the settings with which the steady phase
-ended (docs/developing/sizing.md).
+ended (lab/sizing/README.md).
 """
 
 from collections.abc import Mapping

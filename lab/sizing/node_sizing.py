@@ -4,7 +4,7 @@ A node's *cap* is its CPU limit, a *multiple* of its use at rest. The *calibrati
 time for shipping one log line. From both follow *corrections* to the experiment, above all the
 *backlog* of logs, which is chosen so that shipping it (the *flood*) takes equally long everywhere.
 
-`NodeSizing.settle` has the steps in order, and docs/developing/sizing.md explains them.
+`NodeSizing.settle` has the steps in order, and lab/sizing/README.md explains them.
 """
 
 from collections.abc import Callable, Mapping, Sequence

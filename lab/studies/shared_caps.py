@@ -3,7 +3,7 @@
 A run normally sizes its own nodes: it measures their CPU use at rest, and sets each cap to a fixed
 *multiple* of that use. That would hide the effect of a variant which changes the use. For example,
 a shipper that needs twice the CPU would get larger nodes. Such a variant therefore keeps the caps
-of the first run, scaled only if it asks for another multiple. docs/developing/sizing.md has more.
+of the first run, scaled only if it asks for another multiple. lab/sizing/README.md has more.
 """
 
 import json

@@ -4,6 +4,8 @@ import re
 from dataclasses import dataclass
 from pathlib import Path
 
+from lab.core.paths import project
+
 SHELLS = ("sh", "bash", "console", "shell")
 FENCED = re.compile(r'^```(\w*)(?: title="([^"]*)")?\n(.*?)^```$', re.MULTILINE | re.DOTALL)
 SPAN = re.compile(r"`((?:lab |make |scripts/)[^`]+)`")
@@ -28,6 +30,11 @@ class Block:
             re.sub("(^| )#.*", "", line).strip().removeprefix(".venv/bin/") for line in self.lines
         )
         return [command for command in commands if command]
+
+
+def code_guides() -> list[Path]:
+    """Return the READMEs beside the code, which are checked like the pages of the manual."""
+    return sorted((project() / "lab").rglob("README.md"))
 
 
 def blocks(file: Path) -> list[Block]:

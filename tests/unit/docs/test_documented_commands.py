@@ -1,4 +1,4 @@
-"""Parses every command in the manual, and runs those that are fast and need no cluster.
+"""Parses every command in the manual and the code guides, and runs those that are fast and need no cluster.
 
 Runs, sweeps and edge searches become dry runs, which check their experiments and fields.
 """
@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from pages import SHELLS, Block, blocks, spans
+from pages import SHELLS, Block, blocks, code_guides, spans
 
 from lab.cli.example_command import RECORDED_RUN_FOLDER
 from lab.cli.main import main
@@ -58,7 +58,7 @@ TARGETS = set(
         r"^## ([\w-]+): ", (project() / "Makefile").read_text(encoding="utf-8"), re.MULTILINE
     )
 )
-PAGES = {str(file.relative_to(project())): file for file in manual_pages()}
+PAGES = {str(file.relative_to(project())): file for file in [*manual_pages(), *code_guides()]}
 
 
 def command_of(words: list[str]) -> Any:
@@ -93,10 +93,11 @@ def test_every_command_in_a_block_is_valid(page: str) -> None:
             assert_valid(line)
 
 
-def test_the_paths_in_the_code_guide_exist() -> None:
+@pytest.mark.parametrize("guide", code_guides(), ids=lambda guide: guide.parent.name)
+def test_the_paths_in_a_code_guide_exist(guide: Path) -> None:
     named = re.findall(
         r"`((?:lab|tests|images|manifests|loadtests)/[a-z_./-]*)`",
-        PAGES["docs/code.md"].read_text(encoding="utf-8"),
+        guide.read_text(encoding="utf-8"),
     )
     assert [path for path in named if not (project() / path).exists()] == []
 

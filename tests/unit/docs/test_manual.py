@@ -3,7 +3,7 @@
 import re
 
 import pytest
-from pages import FENCED, blocks, spans
+from pages import FENCED, blocks, code_guides, spans
 
 from lab.core.paths import project
 from lab.report.sweep.proportions import format_count
@@ -11,6 +11,8 @@ from scripts.manual.stored_sweeps import stored_sweep
 from scripts.update_docs import manual_pages
 
 DOCS = project() / "docs"
+PAGE_PATH = re.compile(r"(?<![\w/])(?:docs|lab)/[\w/-]+\.md")
+"""Matches a page's path from the repository's root, but not the end of a web address."""
 FIRST_PAGES = [
     project() / "README.md",
     *sorted((DOCS / "start").glob("*.md")),
@@ -25,7 +27,9 @@ def anchors(page):
     return {re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings}
 
 
-@pytest.mark.parametrize("page", manual_pages(), ids=lambda page: str(page.relative_to(project())))
+@pytest.mark.parametrize(
+    "page", [*manual_pages(), *code_guides()], ids=lambda page: str(page.relative_to(project()))
+)
 def test_every_link_leads_to_a_file_and_a_heading(page) -> None:
     broken = []
     for path, anchor in re.findall(
@@ -37,7 +41,7 @@ def test_every_link_leads_to_a_file_and_a_heading(page) -> None:
     assert broken == []
 
 
-def test_the_pages_that_the_code_names_exist() -> None:
+def test_the_pages_that_the_code_and_the_manual_name_exist() -> None:
     sources = [
         file
         for folder in ("lab", "images", "scripts")
@@ -45,8 +49,8 @@ def test_the_pages_that_the_code_names_exist() -> None:
     ]
     named = {
         page
-        for file in sources
-        for page in re.findall(r"\bdocs/[\w/-]+\.md", file.read_text(encoding="utf-8"))
+        for file in [*sources, *manual_pages(), *code_guides()]
+        for page in PAGE_PATH.findall(file.read_text(encoding="utf-8"))
     }
     assert named
     assert [page for page in named if not (project() / page).exists()] == []
