@@ -65,7 +65,7 @@ class ExpectedVerdict(VerdictPart):
 class DoubtResult(VerdictPart):
     """Holds something other than the experiment that could explain the result.
 
-    docs/reference/verdict.md lists the names.
+    docs/reference/doubts.md lists the names.
     """
 
     name: str

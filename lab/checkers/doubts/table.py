@@ -4,7 +4,7 @@ A *doubt* is something other than the experiment that could explain a result, su
 machine. It makes that result unknown, and a run with a doubt never counts as expected. To add a
 doubt, write a function that yields a `Finding` for each instance, and give it a line in `DOUBTS`.
 
-Users see that function's name and docstring in docs/reference/verdict.md. The first paragraph says
+Users see that function's name and docstring in docs/reference/doubts.md. The first paragraph says
 when the doubt is raised. The second, if there is one, begins with "It could explain".
 """
 
