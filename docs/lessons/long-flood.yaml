@@ -2,7 +2,7 @@
 extends: cascade
 name: long-flood
 title: A flood of 25 minutes under Kubernetes' default timers
-# Stock node alerts wait 15 minutes. docs/cascade/alerts.md names the settings that are still no defaults.
+# Stock node alerts wait 15 minutes. lab/alerts/README.md names the settings that are still no defaults.
 flood_s: 1500
 recovery_s: 300
 workload:

@@ -1,7 +1,7 @@
 """Generates nodes whose margin is known, laid out as the usual distributions do it.
 
 A `TrueNode` has every cgroup with its weight and use. It computes its margin without the lab's code,
-and shows `lab margin` only what a kubelet or a DaemonSet would. docs/cascade/margin.md gives the
+and shows `lab margin` only what a kubelet or a DaemonSet would. lab/margin/README.md gives the
 source of each layout.
 """
 
