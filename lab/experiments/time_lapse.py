@@ -8,6 +8,10 @@ Kafka is paused, the pods write extra lines until they have the logs of `workloa
 
 The extra lines can be limited to some *flooded* nodes. The other, *quiet* nodes then have only the
 lines of the pause itself.
+
+The nodes' CPU caps are lifted during the writing, because a shipper with a disk queue works during
+the outage too. A shipper's own timers are not shortened, so the waits between its retries grow only
+for the length of the pause.
 """
 
 import math

@@ -22,7 +22,8 @@ INSTANCE_COUNTS: Final[Mapping[Storage, int]] = {"consul": 2, "raft": 3}
 """The number of Vault's instances for each storage.
 
 With Consul, Vault has an active instance and a standby. With raft it has three, because a majority
-must survive the loss of one.
+must survive the loss of one. All run on the core node, so the lab does not test the loss of a node
+under raft. Deploys need Consul with either storage.
 """
 
 ACTIVE_STATUS: Final = 200

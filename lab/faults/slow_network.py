@@ -4,6 +4,10 @@ Many kernels lack netem. So iptables rules send the packets of the chosen *path*
 queue, where `lab.agent.packet_queue` holds or drops them. Every path passes the core node. The
 rules are in its FORWARD chain, which sees the pods' own addresses behind any Service, and none of
 the kubelet's health checks.
+
+A request on a new connection pays for two round trips. Packets keep their order, so the jitter
+changes the delay several times a second, and not with each packet. The measured delay is twice the
+mean time that a packet spent in the queue.
 """
 
 from collections.abc import Mapping
