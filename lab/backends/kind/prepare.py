@@ -219,7 +219,8 @@ def _create_neighbours(run: Preparation) -> None:
     for index, neighbour in enumerate(run.neighbours):
         if not neighbour.exists():
             neighbour.create(run.progress)
-            neighbour.docker.set_cpu_weight(neighbour.control, bring_up.HIGH_CPU_SHARES)
+            for node in neighbour.roles:  # The first cluster must not take their spare CPU.
+                neighbour.docker.set_cpu_weight(node, bring_up.HIGH_CPU_SHARES)
             with run.progress.step(f"Setting up the network of {neighbour.name}"):
                 neighbour.connect([run.cluster, *run.neighbours[:index]])
 

@@ -16,6 +16,6 @@ workload:
 # evidence.neighbour in the verdict says whether its nodes stayed Ready.
 # Control arm, with a neighbour that is as full as the first cluster: --set neighbour.tight=true
 neighbour:
-  pods: 2         # A node of the first cluster has as many.
+  pods: 1         # In the poisoned pool, two agents need more CPU than the first cluster leaves of 2 cores.
   pool: shared
-  cap_cores: 0.5  # This is what the first cluster leaves of 2 cores.
+  cap_cores: 0.4  # This is over ten times the node's use at rest.
