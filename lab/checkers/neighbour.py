@@ -128,16 +128,13 @@ def _with_poison_of_agent(result: LinkResult) -> LinkResult:
     if "stand_in_members" not in result.evidence:
         return result
 
-    phantoms = pluralize(round(result.peak or 0), "gone member")
-    members = pluralize(result.evidence["stand_in_members"], "member")
-    reason = (
-        f"one of its agents listed up to {phantoms} as alive; "
-        f"{members} of the stand-in came and went"
-    )
+    phantoms = pluralize(round(result.peak or 0), "stale member")
+    members = pluralize(result.evidence["stand_in_members"], "simulated member")
+    reason = f"one of its agents listed up to {phantoms} as alive; {members} came and went"
     if too_slow := result.evidence["counts_too_slow"]:
         reason += f"; it was too slow to answer {pluralize(too_slow, 'request')} for that count"
     if result.status == "fired" and result.fired_at_s != result.evidence["poisoned_at_s"]:
-        reason = f"real members failed or left before the stand-in's came; {reason}"
+        reason = f"real members failed or left before the simulated ones came; {reason}"
 
     measure = "members that one of its agents lists as alive although they are gone"
     return result.model_copy(update={"reason": reason, "measure": measure})
@@ -164,7 +161,7 @@ def _condition_and_reason(
         return "unknown", "a node became NotReady below its CPU cap, so the machine may be too busy"
     if stayed_ready is False:
         trouble = _describe_links(fired)
-        return "lost", f"it had no fault, but failed after the stand-in's members came: {trouble}"
+        return "lost", f"it had no fault, but failed after the simulated members came: {trouble}"
     if fired and stayed_ready:
         pool_trouble = _describe_links(fired)
         return "poisoned", f"it had no fault and its nodes stayed Ready, but {pool_trouble}"

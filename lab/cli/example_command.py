@@ -23,7 +23,7 @@ from lab.shippers.scorecard.stored import judge_folder
 EXAMPLES_FOLDER = Path(__file__).parents[1] / "examples"
 
 RECORDED_RUN_FOLDER = EXAMPLES_FOLDER / "run"
-"""The output of `make cascade`, without the services' logs and the files made from the history."""
+"""The output of `make incident`, without the services' logs and the files made from the history."""
 
 RECORDED_ORDINARY_DAY_FOLDER = EXAMPLES_FOLDER / "ordinary-day"
 RECORDED_LONG_FLOOD_FOLDER = EXAMPLES_FOLDER / "long-flood"
@@ -50,11 +50,11 @@ ShippersOption = Annotated[
     bool,
     flag(
         "--shippers",
-        "copy a test of the official charts of Fluent Bit and the Collector, not the cascade",
+        "copy a test of the official charts of Fluent Bit and the Collector, not the incident",
     ),
 ]
 FixOption = Annotated[
-    bool, flag("--fix", "copy a proven patch of a config of the Collector, not the cascade")
+    bool, flag("--fix", "copy a proven patch of a config of the Collector, not the incident")
 ]
 
 
@@ -76,7 +76,7 @@ def example(
     shippers: ShippersOption = False,
     fix: FixOption = False,
 ) -> None:
-    """Copy a recorded cascade, shipper test or fix into runs/.
+    """Copy a recorded incident, shipper test or fix into runs/.
 
     Writes its report too. Needs no containers and no network. `--open` replays the run in the
     browser until Ctrl-C, or opens a fix's report.

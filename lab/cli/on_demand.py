@@ -43,7 +43,7 @@ def _extra(module: str, summary: str) -> CommandEntry:
 COMMANDS_BY_HELP_SECTION: Mapping[str, Mapping[str, CommandEntry]] = {
     "Get started": {
         "example": _main(
-            "example_command", "Copy a recorded cascade, shipper test or fix into runs/."
+            "example_command", "Copy a recorded incident, shipper test or fix into runs/."
         ),
         "doctor": _main("doctor_command", "Check this machine and show how to fix it."),
         "help": _extra("help_command", "List all commands, or show the help of one."),

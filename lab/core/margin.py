@@ -10,7 +10,7 @@ from lab.agent.cpu_shares import cpu_share
 
 LOW_MARGIN = 2.0
 """Below this margin, a node needs a change. Heartbeats were on time at 2.1, and late at 0.75
-(docs/cascade/lessons.md)."""
+(docs/cascade/evidence.md)."""
 CRITICAL_MARGIN = 1.0
 """Below this margin, a burst takes CPU that kubelet and runtime need even at rest."""
 

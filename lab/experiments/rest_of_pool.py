@@ -23,7 +23,7 @@ SUSPECT_S = 13.0
 PUSH_PULL_INTERVAL_S = 30.0
 """This is memberlist's interval of push/pull on a LAN."""
 PHANTOMS_TYPICAL = 4_000
-"""A poisoned server of the lab lists about this many gone members as alive."""
+"""A poisoned server of the lab lists about this many stale members as alive."""
 
 _JOINS_NODE_NETWORK = Traits(simulated=True, needs_kind="it runs in the core node's network")
 
@@ -83,7 +83,7 @@ class RestOfPool(Strict):
         round(TARGET_WORKLOADS / (TARGET_WORKLOADS + PHANTOMS_TYPICAL), 2),
         ge=0,
         le=1,
-        description="share of the gossip to gone members that is passed on to a real member, "
+        description="share of the gossip to stale members that is passed on to a real member, "
         "and of the real members' push/pulls that are answered; "
         f"{TARGET_WORKLOADS:,} living among {TARGET_WORKLOADS + PHANTOMS_TYPICAL:,} listed members "
         "would get the default",

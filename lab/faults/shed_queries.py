@@ -2,6 +2,7 @@
 
 The clients keep *blocking queries* open, which Consul answers whenever a service changes. They are
 processes of the lab and exit with the run, so nothing needs to be undone if the run dies.
+Consul 1.2 holds a closed query until its service changes, so the query is reopened only then.
 """
 
 from typing import Literal

@@ -1,7 +1,8 @@
 """Defines the action `stop-evictions`, which leaves the pods on nodes that are NotReady.
 
 It edits the static pod manifest of kube-controller-manager. The kubelet notices the change, and
-restarts that program without the controller that evicts pods.
+restarts that program without the controller that evicts pods. No pod is created or deleted during
+that restart.
 """
 
 from typing import Literal

@@ -209,7 +209,7 @@ def _consul_load_notes(experiment: Experiment) -> Iterator[str]:
         yield (
             "In this run a stand-in plays the rest of Target's gossip pool. While replacements of "
             f"evicted pods wait to start, up to {members:,} short-lived members come and go. That "
-            "number is an input; only the real agents keep gone members alive."
+            "number is an input; only the real agents keep stale members alive."
         )
 
     shape = experiment.shape

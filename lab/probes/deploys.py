@@ -30,7 +30,7 @@ STEPS = ("token", "register", "serve", "deregister", "revoke")
 CANARY = "canary"
 CANARY_SERVICE = "workload-0-canary"
 """A deploy changes a workload, so the name has the workloads' prefix, which puts it on their branch
-of Consul's index (docs/cascade/chain.md). The balancer's template uses the same name."""
+of Consul's index (lab/workload/pool/README.md). The balancer's template uses the same name."""
 POLL_S = 0.25
 """The balancer's template waits for at least 1 s of quiet, and each check costs it 0.1 ms."""
 

@@ -1,7 +1,8 @@
 """Carries out `kafka.quota`, a fix that limits how fast the log shippers may send to Kafka.
 
 The quota is a multiple of the producers' normal rate, which is measured before the first fault.
-For example, a normal rate of 50 kB/s and a `quota_multiple` of 2 give a quota of 100 kB/s.
+For example, a normal rate of 50 kB/s and a `quota_multiple` of 2 give a quota of 100 kB/s. It
+applies to each client id: the lab's sidecar has one for each pod, and a stock shipper one for all.
 
 The quota is first written to the *ledger*, a file from which the *watchdog* process removes it if
 the run dies.

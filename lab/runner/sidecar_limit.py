@@ -2,7 +2,8 @@
 
 With `--fix sidecar-limit`, a kustomize component starts the sidecars with a fixed limit. The run
 first raises that limit to measure what the sidecars use under the steady load. It then resizes the
-pods in place to twice that use: sidecars that use 12 millicores get a limit of 24m.
+pods in place to twice that use: sidecars that use 12 millicores get a limit of 24m. Pods that
+start later keep the fixed limit, and so do those in the simulator or on an existing cluster.
 
 Unlike a fault, the limit needs no undo, because it belongs to pods that the next run replaces.
 """

@@ -24,8 +24,7 @@ FIX_SETUP_S = 60.0
 """A fix that must be installed adds about this much: a quota in Kafka, or kustomize components."""
 
 EARLY_RECOVERY_S = 170.0
-"""With `stop_early`, the experiment `cascade` ends about this far into its recovery phase, as in
-the run of `lab example`."""
+"""With `stop_early`, the experiment `cascade` ends about this far into its recovery phase."""
 
 
 def estimate_run_s(experiment: Experiment) -> float:

@@ -221,7 +221,7 @@ def startup_notice(*, light: bool = False) -> str:
 
 
 def startup_time(*, light: bool = False) -> str:
-    """Return how long the lab needs to start, by the figures in docs/cascade/measurements.md."""
+    """Return how long the lab needs to start, by the figures in docs/cascade/evidence.md."""
     if not images.missing_image_share(light=light):
         return "about a minute"
     if light and not images.missing_image_share():

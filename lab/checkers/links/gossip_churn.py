@@ -332,6 +332,7 @@ LINK = Link(
 )
 _POISON_LINK = replace(
     LINK,
+    title="Gossip poisoned",
     measure="members that a Consul server lists as alive although they are gone",
     unit="members",
 )

@@ -45,8 +45,7 @@ SERVERS: Mapping[OutputKind, Server] = {
     "kafka": Server("Kafka", "Apache Kafka with one broker", frozenset({"topics"})),
     "opensearch": Server(
         "OpenSearch",
-        f"OpenSearch {OPENSEARCH_VERSION} with one node, "
-        "which is a stand-in if you run Elasticsearch",
+        f"OpenSearch {OPENSEARCH_VERSION} with one node, which is a mock if you run Elasticsearch",
         frozenset({"HTTP statuses", "bulk requests", "typed fields"}),
     ),
     "otlp-grpc": Server(
@@ -60,19 +59,19 @@ SERVERS: Mapping[OutputKind, Server] = {
         frozenset({"HTTP statuses"}),
     ),
     "loki": Server(
-        "the Loki stand-in",
-        "the lab's own receiver, a stand-in for Loki with its documented default limits",
+        "the Loki mock",
+        "the lab's own receiver, a mock of Loki with its documented default limits",
         frozenset({"HTTP statuses", "a limit on batches"}),
         line_bytes_max=loki.LINE_BYTES_MAX,
     ),
     "splunk": Server(
-        "the Splunk stand-in",
-        "the lab's own receiver, a stand-in for Splunk's HTTP Event Collector",
+        "the Splunk mock",
+        "the lab's own receiver, a mock of Splunk's HTTP Event Collector",
         frozenset({"HTTP statuses"}),
     ),
     "json": Server(
-        "the HTTP stand-in",
-        "the lab's own receiver, a stand-in for a server that takes JSON over HTTP",
+        "the HTTP mock",
+        "the lab's own receiver, a mock of a server that takes JSON over HTTP",
         frozenset({"HTTP statuses"}),
     ),
 }

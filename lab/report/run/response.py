@@ -55,16 +55,16 @@ def describe_recovery(recovery: Recovery) -> str:
     return " ".join(sentences)
 
 
-def action_lines(recovery: Recovery) -> Iterator[str]:
-    """Yield a line for the terminal on each action."""
+def action_lines(recovery: Recovery, zero_s: float) -> Iterator[str]:
+    """Yield a line for the terminal on each action. Its time counts from `zero_s`, as a link's."""
     for action in recovery.actions:
-        started = _format_time(action.started_at_s, recovery)
+        started = "-" if action.started_at_s is None else offset(action.started_at_s - zero_s)
         yield f"  action {action.action:<16}{started:>7}  {action.status}: {action.reason}"
 
 
-def recovery_lines(recovery: Recovery) -> Iterator[str]:
+def recovery_lines(recovery: Recovery, zero_s: float) -> Iterator[str]:
     """Yield a line for the terminal on each action, and on the recovery of each fired link."""
-    yield from action_lines(recovery)
+    yield from action_lines(recovery, zero_s)
     for link in recovery.links:
         if link.after_s is None:
             yield f"  link {link.link} did not recover"

@@ -113,7 +113,7 @@ class ResultScreen:
             *terminal.brief_subject_lines(self.verdict, self.columns),
             "",
             *links,
-            *terminal.brief_recovery_lines(self.verdict, self.columns),
+            *terminal.brief_recovery_lines(self.verdict, clock, self.columns),
             *self._costs(),
         ]
 

@@ -43,9 +43,11 @@ def detail_lines(history: History, verdict: Verdict) -> Iterator[str]:
     yield from filter(None, summary_below_headline(history, verdict))
     yield from extra_sentences(verdict)
     yield from shipper_text_table(verdict.shippers)
-    yield from link_lines(verdict, IncidentClock.from_history(history))
+
+    clock = IncidentClock.from_history(history)
+    yield from link_lines(verdict, clock)
     if verdict.recovery:
-        yield from recovery_lines(verdict.recovery)
+        yield from recovery_lines(verdict.recovery, clock.zero_s)
 
 
 def brief_subject_lines(verdict: Verdict, columns: int) -> list[str]:
@@ -58,11 +60,12 @@ def brief_subject_lines(verdict: Verdict, columns: int) -> list[str]:
     return [*lines, "", *shipper_table] if shipper_table else lines
 
 
-def brief_recovery_lines(verdict: Verdict, columns: int) -> list[str]:
+def brief_recovery_lines(verdict: Verdict, clock: IncidentClock, columns: int) -> list[str]:
     """Return a line for each of an operator's actions, and say which links recovered."""
     if not verdict.recovery:
         return []
-    actions = [screen.shorten(line, columns) for line in action_lines(verdict.recovery)]
+    whole_lines = action_lines(verdict.recovery, clock.zero_s)
+    actions = [screen.shorten(line, columns) for line in whole_lines]
     return actions + wrap_each(_recovered_links_lines(verdict.recovery), columns)
 
 

@@ -1,7 +1,7 @@
 """Exchanges whole lists between the lasting members of the pool and the real members.
 
-This *push/pull* is how memberlist repairs lost gossip. A real member that still lists a gone member
-as alive suspects it after one exchange, and declares it dead when that suspicion times out.
+This *push/pull* is how memberlist repairs lost gossip. A real member that still lists a stale
+member as alive suspects it after one exchange, and declares it dead when that suspicion times out.
 
 Each member starts one exchange per interval, with a random member that it lists as alive. So each
 member is also chosen about once per interval, however large the pool is.

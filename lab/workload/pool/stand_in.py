@@ -4,7 +4,7 @@
 2. A share of the members also joins at each server, which then sends its whole list.
 3. It passes gossip on. A real member gossips to random members that it lists as alive. If most of
    those are gone, its news would never reach the few other real members, whereas in a large pool it
-   reaches many. All gone members have the stand-in's address, so their packets arrive here, and a
+   reaches many. All stale members have the stand-in's address, so their packets arrive here, and a
    share of them goes on to the real members, unchanged.
 4. It exchanges whole lists with the real members, which repairs lost gossip (`push_pull`).
 

@@ -103,8 +103,8 @@ def beside_stand_in(phantoms: int, pool: str = "shared"):
     ("pool", "phantoms", "not_ready_at_s", "condition", "reason"),
     [
         ("shared", 0, None, "calm", "its nodes stayed Ready"),
-        ("shared", 400, None, "poisoned", "one of its agents listed up to 400 gone members"),
-        ("shared", 400, 100, "lost", "failed after the stand-in's members came: link 3"),
+        ("shared", 400, None, "poisoned", "one of its agents listed up to 400 stale members"),
+        ("shared", 400, 100, "lost", "failed after the simulated members came: link 3"),
         ("shared", 400, 65, "unknown", "its own nodes had trouble"),
         ("own", 0, 100, "unknown", "its own nodes had trouble"),
     ],

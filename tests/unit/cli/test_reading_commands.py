@@ -76,7 +76,7 @@ def test_export_writes_the_files_of_a_format_and_names_them(
 
 
 @pytest.mark.slow
-def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(lab: Lab) -> None:
+def test_the_example_is_a_small_real_incident_as_expected_and_never_overwritten(lab: Lab) -> None:
     made = lab("example")
     assert (made.code, Path("runs/example/report.html").is_file(), "SIMULATED" in made.text) == (
         0,
@@ -84,11 +84,14 @@ def test_the_example_is_a_small_real_cascade_as_expected_and_never_overwritten(l
         False,
     )
     assert "expected deviated: as expected" in made.text
+    assert "warning" not in made.text
+    assert re.search(r"action new-gossip-key +\+217 s +effective", made.text)
+    assert "the system recovered" in " ".join(made.text.split())
     assert lab("why", "runs/example").text.count(": fired at") == 11
     assert lab("example").code == 2
     assert (
-        sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 400_000
-    )  # It has the whole recovery phase.
+        sum(file.stat().st_size for file in RECORDED_RUN_FOLDER.iterdir()) < 700_000
+    )  # It has the cure, and the metrics for `lab alerts`.
 
 
 @pytest.mark.slow

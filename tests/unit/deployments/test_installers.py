@@ -225,7 +225,7 @@ def test_another_process_can_heal_the_faults():
         None, FakeClock(), [shipper("a", ("loki", NAMED), ("opensearch", NUMBERED))]
     )
     assert (destination.title, isinstance(destination, Rejecting)) == (
-        "The Loki stand-in and OpenSearch",
+        "The Loki mock and OpenSearch",
         True,
     )
     for fault in (destination.freeze(), destination.reject("one", "429")):

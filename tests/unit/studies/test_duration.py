@@ -89,7 +89,7 @@ def test_a_run_that_may_stop_early_also_names_its_full_length():
 
 
 def test_an_early_stop_is_not_expected_sooner_than_in_the_recorded_cascade():
-    begin_s, end_s = recorded("example").phase_span_s("recovery")
+    begin_s, end_s = recorded("all-nodes").phase_span_s("recovery")
     full = load_experiment("cascade")
     saved_s = estimate_run_s(full) - estimate_run_s(cascade())
     assert full.recovery_s - saved_s >= end_s - begin_s
