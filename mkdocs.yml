@@ -42,49 +42,45 @@ nav:
   - Start:
       - Overview: index.md
       - start/install.md
+      - Tutorial: cascade/tutorial.md
       - start/concepts.md
-      - start/ci.md
       - start/troubleshooting.md
       - start/known-issues.md
   - The cascade:
       - Findings: cascade/findings.md
-      - Your platform: cascade/your-platform.md
-      - cascade/margin.md
-      - Your alerts: cascade/alerts.md
-      - Tutorial: cascade/tutorial.md
-      - The incident: cascade/incident.md
+      - Evidence: cascade/evidence.md
+      - Target's incident: cascade/incident.md
       - cascade/chain.md
       - cascade/report.md
-      - cascade/metrics.md
+  - Your platform:
+      - What to do: cascade/your-platform.md
+      - cascade/margin.md
+      - Your alerts: cascade/alerts.md
       - cascade/fixes.md
       - cascade/recovery.md
-      - Lessons: cascade/lessons.md
-      - Measurements: cascade/measurements.md
   - Log shippers:
       - Tutorial: shippers/tutorial.md
       - shippers/inputs.md
       - shippers/destinations.md
+      - reference/scenarios.md
       - shippers/scorecard.md
+      - reference/counting.md
       - shippers/patches.md
       - Results: shippers/results.md
+      - start/ci.md
   - Experiments:
+      - experiments/built-in.md
       - experiments/first-experiments.md
       - experiments/writing.md
       - experiments/sweeps.md
       - experiments/shippers.md
-      - experiments/gossip.md
       - experiments/your-cluster.md
       - experiments/simulator.md
   - Reference:
       - reference/commands.md
       - reference/fields.md
-      - reference/scenarios.md
-      - reference/counting.md
       - reference/verdict.md
+      - reference/doubts.md
       - reference/files.md
+      - cascade/metrics.md
       - reference/python.md
-      - reference/glossary.md
-  - Developing:
-      - code.md
-      - developing/extending.md
-      - developing/sizing.md

@@ -1,16 +1,16 @@
-"""Takes the manual's pictures of a result: `.venv/bin/python scripts/pictures.py runs/example`.
+"""Takes every picture of the manual again: `.venv/bin/python scripts/pictures.py`.
 
-The folder may hold a run, a shipper test or a sweep. The script opens its page in Chromium, and
-overwrites the matching files in docs/pictures. A run of `cascade` also gives the overview and the
-animated replay. The script needs Chromium and the development packages.
+The script makes the results that the manual shows, from the lab's recordings and the simulator. It
+opens their pages in Chromium, and overwrites the files in docs/pictures. It needs Chromium and the
+development packages, but no Docker.
 """
 
-import json
 import shutil
+import subprocess
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 from playwright.sync_api import Browser, Page, sync_playwright
 
@@ -23,40 +23,17 @@ OVERVIEW_WIDTH_PX = 1160
 WINDOW_HEIGHT_PX = 900
 MARGIN_PX = 12
 
-
-@dataclass(frozen=True, slots=True)
-class PageTop:
-    """Describes a picture of the top of a page.
-
-    Args:
-        marker_file: the file by which the kind of result is recognized.
-        page_file: the page in the result's folder.
-        last_element: the CSS selector of the element with which the picture ends.
-        picture_file: the name of the picture.
-    """
-
-    marker_file: str
-    page_file: str
-    last_element: str
-    picture_file: str
-
-
-PAGE_TOPS = (
-    PageTop("sweep.html", "sweep.html", "main > section", "sweep.png"),
-    PageTop("summary.md", "report.html", "#scorecard tbody tr:nth-child(4)", "scorecard.png"),
-)
-"""A sweep and a shipper test each give one picture."""
+SWEEP = "sweep cascade --world sim --fix sidecar-limit --fix no-eviction"
+"""This is the command that docs/experiments/sweeps.md shows above its picture."""
 
 CHART_PICTURES = {
-    "cascade": {
-        "chain-logs": ("kafka", "shipped", "backlog"),
-        "chain-nodes": ("throttled", "lease", "strips"),
-        "chain-consul": ("pods", "poison", "agents"),
-        "chain-platform": ("logins", "backends", "failed"),
-    },
-    "shared-runtime": {"shared-runtime": ("throttled", "status", "listed", "strips")},
+    "chain-logs": ("kafka", "shipped", "backlog"),
+    "chain-nodes": ("throttled", "lease", "strips"),
+    "chain-consul": ("pods", "poison", "agents"),
+    "chain-platform": ("logins", "backends", "failed"),
+    "cure": ("poison", "logins", "strips"),
 }
-"""The pictures of each experiment by name, and the report's charts that each picture shows."""
+"""The pictures of the incident by name, and the report's charts that each one shows."""
 
 CHARTS_SECTION = "section.zooms"
 KEEP_ONLY_CHARTS_JS = """(names) => {
@@ -71,30 +48,34 @@ KEEP_ONLY_CHARTS_JS = """(names) => {
 
 
 def take_pictures(browser: Browser, folder: Path) -> None:
-    """Take every picture that the manual shows of the result in this folder."""
+    """Make each result in this empty folder, and take its pictures."""
     page = browser.new_page(viewport={"width": PAGE_WIDTH_PX, "height": WINDOW_HEIGHT_PX})
 
-    for top in PAGE_TOPS:
-        if (folder / top.marker_file).exists():
-            screenshot_page_top(page, folder, top)
-            return
-
-    verdict = json.loads((folder / "verdict.json").read_text(encoding="utf-8"))
-    experiment = verdict["experiment"]
-    report = folder / "report.html"
-    if experiment == "cascade":
-        screenshot_overview(browser, report, PICTURES_FOLDER / "overview.png")
-        record_replay(browser, folder, PICTURES_FOLDER / "cascade.gif")
-
-    for name, charts in CHART_PICTURES[experiment].items():
+    incident = _make_result("example", folder / "example")
+    report = incident / "report.html"
+    screenshot_overview(browser, report, PICTURES_FOLDER / "overview.png")
+    for name, charts in CHART_PICTURES.items():
         screenshot_charts(page, report, charts, PICTURES_FOLDER / f"{name}.png")
+    record_replay(browser, incident, PICTURES_FOLDER / "cascade.gif")
+
+    scorecard = _make_result("example --shippers", folder / "shippers") / "report.html"
+    screenshot_page_top(page, scorecard, "#scorecard tbody tr:nth-child(4)", "scorecard.png")
+
+    sweep = _make_result(SWEEP, folder / "fixes") / "sweep.html"
+    screenshot_page_top(page, sweep, "main > section", "sweep.png")
 
 
-def screenshot_page_top(page: Page, folder: Path, top: PageTop) -> None:
-    """Take a result's page from its top to the end of `top.last_element`."""
-    _open(page, folder / top.page_file)
-    bottom_px = _edge_px(page, top.last_element, "bottom")
-    _screenshot_band(page, 0, bottom_px, PICTURES_FOLDER / top.picture_file)
+def _make_result(arguments: str, out: Path) -> Path:
+    command = [sys.executable, "-m", "lab.cli", *arguments.split(), "--out", out.name]
+    subprocess.run(command, cwd=out.parent, check=True, stdout=subprocess.DEVNULL)
+    return out
+
+
+def screenshot_page_top(page: Page, file: Path, last_element: str, picture_name: str) -> None:
+    """Take a page from its top to the end of the element with this CSS selector."""
+    _open(page, file)
+    bottom_px = _edge_px(page, last_element, "bottom")
+    _screenshot_band(page, 0, bottom_px, PICTURES_FOLDER / picture_name)
 
 
 def screenshot_overview(browser: Browser, report: Path, picture: Path) -> None:
@@ -143,11 +124,10 @@ def _screenshot_band(page: Page, top_px: float, bottom_px: float, picture: Path)
 
 
 def main() -> None:
-    """Take the pictures of the folder that the command line names."""
-    folder = Path(sys.argv[1]).resolve()
-    with sync_playwright() as playwright:
+    """Take all pictures."""
+    with sync_playwright() as playwright, TemporaryDirectory() as folder:
         browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
-        take_pictures(browser, folder)
+        take_pictures(browser, Path(folder))
         browser.close()
 
 

@@ -2,7 +2,7 @@
 
 A page marks such a part with two comments, and the first names the generator and its argument:
 
-    <!-- lab:sweep clusters -->
+    <!-- lab:sweep runtime -->
     ...
     <!-- end -->
 

@@ -2,9 +2,9 @@
 
 Each variant of the sweep is a column, and a cell lists the value of every run:
 
-    | variant    | old    | new    |
-    | held       | 0 of 2 | 2 of 2 |
-    | nodes lost | 5, 4   | 0, 0   |
+    | variant        | old    | new    |
+    | held           | 0 of 2 | 2 of 2 |
+    | nodes NotReady | 5, 4   | 0, 0   |
 
 A page can add rows, but cannot hide one in which the variants differ.
 """
@@ -24,13 +24,10 @@ SWEEP_COLUMNS = ("nodes_not_ready_after_release", "requests_failed_share")
 """Every lesson shows these columns of `runs.csv`, whether or not they support its answer."""
 
 SHORT_TITLES = {
-    "nodes_not_ready_after_release": ("nodes lost", ""),
+    "nodes_not_ready_after_release": ("nodes NotReady", ""),
     "requests_failed_share": ("failed requests", "share"),
 }
 """The title and the unit of those columns, in place of the longer titles of a sweep's page."""
-
-VARIANT_TITLES = {"clusters": {"false": "one cluster", "true": "three clusters"}}
-"""Titles for the values of a varied field that say nothing alone, by the sweep's name."""
 
 RunsByVariant = Mapping[str, list[SweepRow]]
 
@@ -71,9 +68,8 @@ def render(argument: str) -> str:
 
 
 def _head(name: str, variants: Iterable[str]) -> list[str]:
-    titles = VARIANT_TITLES.get(name, {})
     corner = f"variant ([all figures](../sweeps/{name}.csv))"
-    return [corner, *(titles.get(variant, variant) for variant in variants)]
+    return [corner, *variants]
 
 
 def _variants_differ(row: list[str]) -> bool:

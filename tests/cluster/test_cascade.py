@@ -154,7 +154,7 @@ def test_the_cascade_leaves_a_usable_lab(cascade):
     assert bring_up.why_unusable(cluster) is None
     assert cluster.pristine_pods() == experiment["workload"]["pods"]
 
-    # A pool that is still poisoned lists hundreds of gone members, and keeps the machine busy.
+    # A pool that is still poisoned lists hundreds of stale members, and keeps the machine busy.
     with closing(ConsulClient(cluster.endpoints.consul_servers)) as consul:
         assert list(consul.members().values()).count("alive") < PHANTOMS_MIN
 

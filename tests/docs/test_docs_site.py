@@ -36,7 +36,7 @@ def browser() -> Iterator:
     [
         "index.html",
         "cascade/chain.html",
-        "cascade/lessons.html",
+        "cascade/evidence.html",
         "cascade/your-platform.html",
         "shippers/tutorial.html",
         "reference/commands.html",

@@ -91,10 +91,12 @@ def test_the_variants_of_a_published_sweep_had_equal_caps_or_sized_their_nodes_a
 def test_the_first_screen_of_the_readme_starts_the_lab_and_runs_the_cascade_and_the_tests() -> None:
     readme = project() / "README.md"
     assert blocks(readme)[0].commands[1:] == [
+        "make setup",
+        'export PATH="$PWD/.venv/bin:$PATH"',
+        "lab example --open",
         "make lab-up",
         "make cascade",
-        "make incident",
-        "make lab-down",
+        "lab run cascade --fix kubelet-weight --stop-early",
         "make test",
     ]
     assert len(readme.read_text(encoding="utf-8").split("\n## ")[0].splitlines()) <= 24
@@ -105,3 +107,9 @@ def test_the_readme_leads_to_every_page() -> None:
     assert [
         page for page in manual_pages()[1:] if f"]({page.relative_to(project())})" not in readme
     ] == []
+
+
+def test_the_manual_has_at_most_150_kb_without_its_generated_pages() -> None:
+    generated = {DOCS / "reference" / name for name in ("commands.md", "doubts.md", "fields.md")}
+    pages = [page for page in manual_pages() if page not in generated]
+    assert sum(page.stat().st_size for page in pages) <= 150_000

@@ -55,7 +55,7 @@ def test_a_lesson_shows_every_run_and_counts_only_collapses_as_recoveries(
         "| collapsed | 2 of 3 |",
         "| recovered | 1 of 2 collapses |",
         "| recovered after | 65 s, no collapse, never |",
-        "| nodes lost | 4, 1, 5 |",
+        "| nodes NotReady | 4, 1, 5 |",
         "| failed requests | 0 %, 0 %, 57 % |",
     ]
     assert notes.startswith("Not decided")
@@ -111,7 +111,7 @@ def test_the_suggested_fixes_spared_the_users_in_all_their_stored_runs() -> None
     names = " ".join(
         re.findall(
             r"<!-- lab:fixes (.*?) -->",
-            (project() / "docs/cascade/lessons.md").read_text(encoding="utf-8"),
+            (project() / "docs/cascade/evidence.md").read_text(encoding="utf-8"),
         )
     ).split()
     if not names:
