@@ -24,7 +24,6 @@ GENERATED_PART = re.compile(
 
 GENERATORS_WITH_ARGUMENT: Mapping[str, Callable[[str], str]] = {
     "fixes": fixes_table.render,
-    "output": examples.command_output_block,
     "scorecard": examples.scorecard_block,
     "sweep": sweep_table.render,
 }
@@ -35,7 +34,6 @@ GENERATORS_WITHOUT_ARGUMENT: Mapping[str, Callable[[], str]] = {
     "pairs": small_tables.tried_pairs_table,
     "patch": examples.patch_block,
     "timers": small_tables.timers_table,
-    "verdict": examples.verdict_quotation,
 }
 
 
