@@ -14,8 +14,11 @@ workload:
 
 # Target's production cluster was in the same pool, had CPU to spare, and survived. The neighbour plays it, and gets no fault.
 # evidence.neighbour in the verdict says whether its nodes stayed Ready.
-# Control arm, with a neighbour that is as full as the first cluster: --set neighbour.tight=true
+# Control arm, with a neighbour that is as full as the first cluster: --set neighbour.tight=true --set expected.neighbour=lost
 neighbour:
   pods: 1         # In the poisoned pool, two agents need more CPU than the first cluster leaves of 2 cores.
   pool: shared
   cap_cores: 0.4  # This is over ten times the node's use at rest.
+
+expected:
+  neighbour: poisoned   # Its node stays Ready, but its agent becomes slow.
