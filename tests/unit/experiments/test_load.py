@@ -93,7 +93,7 @@ def test_cascade_has_no_synthetic_log_burst() -> None:
         (
             "pods: 10",
             "podz: 35",
-            "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, backlog_nodes_share, backlog_s",
+            "workload.podz: unknown field, did you mean pods?; allowed: agents_per_pod, app_nodes, backlog_nodes_share",
         ),
         ("pods: 10", "pods: 2.5", "workload.pods is 2.5; allowed: a whole number, 1 to 5000"),
         ("pods: 10", "pods:", "workload.pods is empty"),
@@ -200,7 +200,7 @@ def test_fields_can_be_set_from_the_command_line() -> None:
         (
             "cascade",
             "workload=[",
-            "workload: [ is not YAML; allowed: the fields pods, agents_per_pod",
+            "workload: [ is not YAML; allowed: the fields pods, app_nodes, agents_per_pod",
         ),
         (
             "cascade",
