@@ -94,20 +94,20 @@ def example(
     if shippers:
         folder = _copy_recording(RECORDED_SHIPPER_TEST_FOLDER, out or Path("runs/example-shippers"))
         judge_folder(folder).finish(console)
-        next_step = ("lab shipper test fluent-bit --quick", "run such a test on containers")
+        steps = [("lab shipper test fluent-bit --quick", "run such a test on containers")]
     elif ordinary_day or long_flood:
         recording = RECORDED_ORDINARY_DAY_FOLDER if ordinary_day else RECORDED_LONG_FLOOD_FOLDER
         folder = _copy_recording(recording, out or Path(f"runs/example-{recording.name}"))
         print_summary(judge_and_report(folder), console)
-        next_step = (f"lab alerts {quote(str(folder))}", "test alerts on it")
+        steps = [(f"lab alerts {quote(str(folder))}", "test alerts on it")]
     else:
         folder = _copy_recording(RECORDED_RUN_FOLDER, out or Path("runs/example"))
         print_summary(judge_and_report(folder), console)
-        next_step = (f"lab watch {quote(str(folder))} --speed 5", "replay it in the terminal")
+        steps = []  # The incident's summary fills the screen.
 
-    # The summary ends with a list of next steps. These two continue it, so they need no heading.
+    # The summary ends with a list of next steps. These continue it, so they need no heading.
     replay_step = (f"lab serve --replay {quote(str(folder))} --open", "replay it in the browser")
-    _heading, *step_lines = screen.next_steps(replay_step, next_step, columns=console.columns)
+    _heading, *step_lines = screen.next_steps(replay_step, *steps, columns=console.columns)
     console.line(*step_lines)
 
     if open_page:
