@@ -237,7 +237,7 @@ def _check_smaller_cluster(experiment: ExperimentFields) -> None:
     if not experiment.workload.app_nodes:
         return
 
-    # After a killed run, `lab heal` would try to undo them on all nodes of kind-config.yaml.
+    # `lab heal` assumes all nodes of kind-config.yaml, so only a fault on the core node is safe.
     has_other_faults = any(fault.fault != "pause-broker" for fault in experiment.faults)
     if has_other_faults or experiment.runbook or experiment.hold:
         raise ValueError(

@@ -107,7 +107,7 @@ def runbook_without_effect(run: MeasuredRun) -> Iterator[Finding]:
 
 
 def changed_quota(run: MeasuredRun) -> Iterator[Finding]:
-    """Kafka no longer had the run's quota at the end.
+    """The run's quota was missing from Kafka at the end.
 
     It could explain quiet results, and failures after Kafka's first return.
     """

@@ -56,7 +56,7 @@ def describe_recovery(recovery: Recovery) -> str:
 
 
 def action_lines(recovery: Recovery, zero_s: float) -> Iterator[str]:
-    """Yield a line for the terminal on each action. Its time counts from `zero_s`, as a link's."""
+    """Yield a line for the terminal on each action, with its time since `zero_s`."""
     for action in recovery.actions:
         started = "-" if action.started_at_s is None else offset(action.started_at_s - zero_s)
         yield f"  action {action.action:<16}{started:>7}  {action.status}: {action.reason}"
