@@ -5,7 +5,6 @@ opens their pages in Chromium, and overwrites the files in docs/pictures. It nee
 development packages, but no Docker.
 """
 
-import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -15,6 +14,7 @@ from tempfile import TemporaryDirectory
 from playwright.sync_api import Browser, Page, sync_playwright
 
 from lab.core.paths import project
+from scripts.manual.chromium import CHROMIUM
 from scripts.manual.recording import record_replay
 
 PICTURES_FOLDER = project() / "docs" / "pictures"
@@ -126,7 +126,7 @@ def _screenshot_band(page: Page, top_px: float, bottom_px: float, picture: Path)
 def main() -> None:
     """Take all pictures."""
     with sync_playwright() as playwright, TemporaryDirectory() as folder:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        browser = playwright.chromium.launch(executable_path=CHROMIUM)
         take_pictures(browser, Path(folder))
         browser.close()
 

@@ -5,7 +5,8 @@ from collections.abc import Iterator
 import pytest
 from playwright.sync_api import sync_playwright
 
-from tests.browser.pages import ARGS, CHROMIUM
+from scripts.manual.chromium import CHROMIUM
+from tests.browser.pages import ARGS
 
 
 @pytest.fixture(scope="session")

@@ -1,6 +1,5 @@
 """Opens pages in Chromium and records their console messages and requests."""
 
-import shutil
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -14,8 +13,8 @@ from lab.adapters.clock import SystemClock
 from lab.adapters.site import LocalSite, listen
 from lab.results.routes import ReportSite
 from lab.results.run_index import RunIndex
+from scripts.manual.chromium import CHROMIUM
 
-CHROMIUM = shutil.which("chromium")
 ARGS = [
     "--no-sandbox",
     "--disable-gpu",
@@ -23,7 +22,7 @@ ARGS = [
     "--disable-component-update",
     "--disable-sync",
 ]
-NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.needs("chromium")]
+NEEDS_CHROMIUM = [pytest.mark.browser, pytest.mark.needs(CHROMIUM)]
 VIEWS = [(1280, "light"), (390, "dark")]
 """These views cover both widths and both colour schemes."""
 

@@ -5,12 +5,13 @@ from playwright.sync_api import expect
 
 from lab.core import paths
 from lab.runner.control import CONTROL_FOLDER_NAME, PAGE_ADDRESS_FILE
+from scripts.manual.chromium import CHROMIUM
 from tests.browser.conftest import browser  # noqa: F401  # This is a fixture.
 from tests.browser.pages import follow_dots_to_reports_and_logs, open_page, serve_runs
 from tests.cluster.background import running_small
 from tests.cluster.command import CLEAN, DEADLINE_S, SMALL_EXPERIMENT, lab, status, wait_for
 
-pytestmark = [pytest.mark.cluster, pytest.mark.long, pytest.mark.needs("chromium")]
+pytestmark = [pytest.mark.cluster, pytest.mark.long, pytest.mark.needs(CHROMIUM)]
 ADDRESS_FILE = paths.STATE / CONTROL_FOLDER_NAME / PAGE_ADDRESS_FILE
 TIMEOUT_MS = 1000 * DEADLINE_S
 

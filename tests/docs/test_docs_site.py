@@ -6,10 +6,10 @@ from collections.abc import Iterator
 import pytest
 
 from lab.core.paths import project
+from scripts.manual.chromium import CHROMIUM
 from tests.browser.pages import accessibility_violations
 
 SITE = project() / "site"
-CHROMIUM = shutil.which("chromium")
 
 pytestmark = [
     pytest.mark.docs,
@@ -20,8 +20,8 @@ pytestmark = [
 @pytest.fixture(scope="module")
 def browser() -> Iterator:
     playwright = pytest.importorskip("playwright.sync_api")
-    if CHROMIUM is None:
-        pytest.skip("no chromium on this machine: apt-get install chromium")
+    if not shutil.which(CHROMIUM):
+        pytest.skip("no chromium on this machine: apt-get install chromium-headless-shell")
     with playwright.sync_playwright() as running:
         opened = running.chromium.launch(
             executable_path=CHROMIUM,
