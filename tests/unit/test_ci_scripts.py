@@ -29,6 +29,7 @@ check:
 	@echo check >>calls; exit $${CHECK_CODE:-0}
 """
 CASCADE = "run cascade --stop-early"
+SMALL_CASCADE = "run small-cascade --stop-early"
 CLUSTER_TESTS = "cluster tests"
 
 
@@ -98,7 +99,7 @@ def checkout(tmp_path):
 )
 def test_only_a_run_without_a_verdict_is_repeated_once(checkout, run_codes, exit_code, runs):
     assert checkout.run("prove-collapse", RUN_CODES=run_codes) == exit_code
-    assert checkout.calls == [CASCADE] * runs
+    assert checkout.calls == [CASCADE, SMALL_CASCADE][:runs]
 
 
 def test_a_failed_installation_is_not_taken_for_a_run_without_a_verdict(checkout):

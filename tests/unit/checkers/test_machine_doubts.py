@@ -123,7 +123,7 @@ def test_the_share_of_the_cap_counts_in_the_grace_period(cap_share, grace_s, dou
 
 
 @pytest.mark.parametrize(
-    ("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (2, "use fewer pods")]
+    ("multiple", "advice"), [(2.4, "--set shape.cap_multiple=2"), (2, "small-cascade does")]
 )
 def test_a_saturated_run_never_suggests_a_multiple_below_2(multiple, advice):
     story = wait_for_core(
