@@ -63,7 +63,12 @@ def platform(up):
 @pytest.fixture(autouse=True)
 def recovered(platform):
     """Wait until the platform has recovered from the previous test."""
-    with contextlib.closing(open_main().kube()) as kube:
+    cluster = open_main()
+    # A pod stays Ready for some seconds after its agent was killed, so the nodes are asked first.
+    for node in cluster.app_nodes:
+        wait_for(lambda node=node: cluster.nodes.run(node, ["pgrep", "-x", "consul"]).code == 0)
+
+    with contextlib.closing(cluster.kube()) as kube:
         wait_for(
             lambda: [is_pod_ready(pod) for pod in kube.pods(label_selector("app"))] == [True] * PODS
         )
