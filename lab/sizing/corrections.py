@@ -29,6 +29,10 @@ OUTAGE_FIELD = "outage_s"
 CAP_MULTIPLE_FIELD = "shape.cap_multiple"
 CONSUL_MULTIPLE_FIELD = "shape.consul_cap_multiple"
 
+SMALL_REFERENCE = "small-cascade"
+"""Each of its nodes has the reference's load, so a machine that is too slow for the reference can
+calibrate with it."""
+
 _TIME_LAPSE_FIELDS = frozenset({BACKLOG_FIELD, OUTAGE_FIELD})
 
 _PLATFORM_SECTIONS = ("components", "consul", "kafka", "clusters")
@@ -115,7 +119,9 @@ def needs_calibration(experiment: Experiment) -> bool:
 
 def can_calibrate(experiment: Experiment) -> bool:
     """Return whether a run can measure the cost of a log line, which needs the reference's load."""
-    return _steady_load(experiment) == _steady_load(reference_experiment())
+    has_fewer_nodes = bool(experiment.workload.app_nodes)
+    reference = load_experiment(SMALL_REFERENCE) if has_fewer_nodes else reference_experiment()
+    return _steady_load(experiment) == _steady_load(reference)
 
 
 def _steady_load(experiment: Experiment) -> list[object]:
