@@ -93,6 +93,11 @@ def test_a_calibration_that_no_longer_fits_is_measured_again(
     assert machine.calibrations == 1 + is_measured_again
 
 
+def test_a_smaller_cluster_calibrates_itself_only_with_the_load_of_cascade_on_each_node():
+    assert corrections.can_calibrate(load_experiment("small-cascade"))
+    assert not corrections.can_calibrate(load_experiment("small-cascade", ["workload.pods=10"]))
+
+
 def test_the_calibration_of_another_machine_is_not_used(start):
     start(Machine())
     start(other := Machine(cores=ROOMY))
