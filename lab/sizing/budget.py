@@ -143,7 +143,10 @@ class CpuBudget:
                 f"with the core node this needs {needed_cores:.2f} cores, "
                 f"but the control plane and the lab leave only {self.cores:.2f}"
             )
-            advice = "use a machine with more or faster cores, or fewer pods: --set workload.pods=N"
+            advice = (
+                "use a machine with more or faster cores, fewer nodes as in the experiment "
+                "small-cascade, or fewer pods: --set workload.pods=N"
+            )
         else:
             cause = (
                 f"{self.nodes_per_cpu} of them are pinned to one core, "
