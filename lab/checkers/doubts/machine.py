@@ -145,7 +145,7 @@ def _saturation_finding(run: MeasuredRun, evidence: str, scope: Scope) -> Findin
     if run.history.experiment.shape.cap_multiple > CAP_MULTIPLE_LOWEST:
         advice = f"make the nodes smaller with --set shape.cap_multiple={CAP_MULTIPLE_LOWEST:g}"
     else:
-        advice = "use more cores, or only three app nodes as the experiment small-cascade does"
+        advice = "use more cores, or only two app nodes as the experiment small-cascade does"
 
     reason = f"the machine itself was saturated: {evidence}; run again, or {advice}"
     return Finding(reason, failure_scope=scope)

@@ -1,11 +1,11 @@
 # yaml-language-server: $schema=../experiment.schema.json
 extends: cascade
 name: small-cascade
-title: The cascade on three app nodes, for a machine that cascade saturates
+title: The cascade on two app nodes, for a machine that cascade saturates
 
-# Each node has the load of one in cascade. Two of them are flooded, and one is quiet.
+# Each node has the load of one in cascade. One is flooded, and one is quiet.
 workload:
-  app_nodes: 3
-  pods: 6
-  requests_per_s: 2.4
-  backlog_nodes_share: 0.67
+  app_nodes: 2    # On 2 cores, a third node would share a core, and stall with the other whenever the control plane is busy.
+  pods: 4
+  requests_per_s: 1.6
+  backlog_nodes_share: 0.5

@@ -16,11 +16,12 @@ def test_the_remaining_nodes_keep_their_names_and_ports():
     assert smaller.host_ports == full.host_ports
 
 
-def test_a_node_of_production_gets_the_backlog_of_one_of_cascade():
+@pytest.mark.parametrize("smaller", ["small-cascade", "production"])
+def test_a_node_of_a_smaller_cluster_gets_the_backlog_of_one_of_cascade(smaller):
     use = CpuUse(app_cores=0.05, core_cores=0.2)
     plans = [
         backlog_for_cap(0.12, use, 0.0001, 110, load_experiment(name).workload)
-        for name in ("cascade", "production")
+        for name in ("cascade", smaller)
     ]
     assert plans[0] == plans[1]
 
