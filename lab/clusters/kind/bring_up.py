@@ -12,6 +12,7 @@ and the load balancer.
 import contextlib
 import hashlib
 import json
+import math
 import re
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -25,6 +26,7 @@ from lab.adapters.kubectl import apply_kustomization, run_kubectl
 from lab.agent.priority import CGROUP_NAME
 from lab.clusters.kind import engine, host, wipe
 from lab.clusters.kind.cluster import KindCluster
+from lab.clusters.kind.config import KindConfig, main_config
 from lab.core import paths
 from lab.core.endpoints import HOST
 from lab.core.errors import START_OVER, Aborted, LabError
@@ -149,6 +151,18 @@ def _first_overlay(first: Overlay | None) -> Overlay:
     return first or Overlay.from_experiment(load_experiment("cascade"))
 
 
+def first_pod_count(config: KindConfig) -> int:
+    """Return the pods of `cascade`, or their share if the cluster has fewer app nodes.
+
+    The next run on a smaller cluster would otherwise have to replace all pods.
+    """
+    pods = load_experiment("cascade").workload.pods
+    app_nodes, all_app_nodes = (
+        list(each.roles.values()).count("app") for each in (config, main_config())
+    )
+    return pods if app_nodes >= all_app_nodes else math.ceil(pods * app_nodes / all_app_nodes)
+
+
 def _finish_new_cluster(
     progress: Progress, cluster: KindCluster, first: Overlay | None, *, light: bool
 ) -> None:
@@ -163,7 +177,7 @@ def _finish_new_cluster(
             wait_until(progress, cluster.clock, title, check, READY_TIMEOUT_S)
 
     if first is None:
-        pods = load_experiment("cascade").workload.pods
+        pods = first_pod_count(cluster.config)
         with progress.step(f"Starting Kafka, Consul, Vault, the load balancer and {pods} pods"):
             start_pods(progress, cluster, pods, _first_overlay(first))
         cluster.mark_pristine(pods)

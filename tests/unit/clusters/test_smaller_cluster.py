@@ -2,6 +2,7 @@
 
 import pytest
 
+from lab.clusters.kind.bring_up import first_pod_count
 from lab.clusters.kind.config import main_config
 from lab.core.errors import LabError
 from lab.experiments.load import load_experiment
@@ -14,6 +15,13 @@ def test_the_remaining_nodes_keep_their_names_and_ports():
     smaller = full.with_app_nodes(3)
     assert smaller.roles == dict(list(full.roles.items())[:5])
     assert smaller.host_ports == full.host_ports
+
+
+@pytest.mark.parametrize("name", ["cascade", "small-cascade", "production"])
+def test_a_wiped_cluster_starts_the_pods_of_the_next_run_on_its_nodes(name):
+    workload = load_experiment(name).workload
+    config = main_config().with_app_nodes(workload.app_nodes or 5)
+    assert first_pod_count(config) == workload.pods
 
 
 @pytest.mark.parametrize("smaller", ["small-cascade", "production"])
