@@ -95,7 +95,7 @@ def run_test(  # noqa: PLR0913, PLR0917  # Typer needs one parameter per option.
     cluster if needed, runs pods that write numbered lines, and counts those that arrive while
     things go wrong. The scorecard says where lines were lost, whether the shipper's own metrics
     showed it, what the shipper costs, and what to change. The usual scenarios take about 8 minutes,
-    `--quick` about 2 and `--thorough` about 15, or longer if the shipper pauses long between
+    `--quick` about 2 and `--thorough` at least 15, and longer if the shipper pauses long between
     retries. The run's folder has report.html, junit.xml, summary.md and verdict.json. Ctrl-C
     removes everything, then stops.
 
