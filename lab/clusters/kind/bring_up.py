@@ -157,10 +157,11 @@ def first_pod_count(config: KindConfig) -> int:
     The next run on a smaller cluster would otherwise have to replace all pods.
     """
     pods = load_experiment("cascade").workload.pods
-    app_nodes, all_app_nodes = (
-        list(each.roles.values()).count("app") for each in (config, main_config())
-    )
-    return pods if app_nodes >= all_app_nodes else math.ceil(pods * app_nodes / all_app_nodes)
+    app_nodes = list(config.roles.values()).count("app")
+    all_app_nodes = list(main_config().roles.values()).count("app")
+    if app_nodes >= all_app_nodes:
+        return pods
+    return math.ceil(pods * app_nodes / all_app_nodes)
 
 
 def _finish_new_cluster(

@@ -5,7 +5,7 @@ title: The cascade on two app nodes, for a machine that cascade saturates
 
 # Each node has the load of one in cascade. One is flooded, and one is quiet.
 workload:
-  app_nodes: 2    # On 2 cores, a third node would share a core, and stall with the other whenever the control plane is busy.
+  app_nodes: 2    # On 2 cores, no two app nodes then share a core.
   pods: 4
   requests_per_s: 1.6
   backlog_nodes_share: 0.5
