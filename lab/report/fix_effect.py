@@ -27,6 +27,7 @@ from lab.report.chain_figures import (
 from lab.report.common_time import CommonTime
 from lab.report.diff.rows import DiffRow, DiffTable
 from lab.report.key_figures import KeyFigures
+from lab.report.link_titles import link_titles
 from lab.report.lost_lines import describe_extra_loss, with_lost_lines, worst_lost_share
 from lab.report.recovery_count import has_collapsed
 from lab.report.run.outcome import plain_outcome
@@ -280,10 +281,11 @@ def _describe_failures(figures: KeyFigures) -> str:
 
 def link_table(effect: FixEffect, fixed: Verdict) -> DiffTable:
     """Return the status of each of the `link_effects` with the fix and without it."""
+    titles = link_titles([fixed, *effect.unfixed])
     rows = []
     for link, outcome in link_effects(fixed, effect.unfixed):
         without = effect.unfixed[0].link(link.link).status
-        rows.append(DiffRow(f"{link.link} {link.title}", link.status, without, outcome))
+        rows.append(DiffRow(f"{link.link} {titles[link.link]}", link.status, without, outcome))
     return DiffTable("What the fix stopped", rows, "effect")
 
 

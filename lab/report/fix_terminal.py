@@ -14,6 +14,7 @@ from lab.report.fix_effect import (
     cost_table,
     link_effects,
 )
+from lab.report.link_titles import link_titles
 from lab.report.run.terminal import short_reason
 
 
@@ -27,6 +28,7 @@ def conclusion_paragraphs(
 
 def link_effect_lines(effect: FixEffect, fixed: Verdict, columns: int) -> list[str]:
     """Return a table of what the fix did to each link, or nothing without a run to compare with."""
+    titles = link_titles([fixed, *effect.unfixed])
     rows = []
     for link, outcome in link_effects(fixed, effect.unfixed):
         unfixed_link = effect.unfixed[0].link(link.link)
@@ -36,7 +38,7 @@ def link_effect_lines(effect: FixEffect, fixed: Verdict, columns: int) -> list[s
             evidence = f"with the fix, {short_reason(link)}"
         elif unfixed_link.status == "fired":
             evidence = f"without the fix, {short_reason(unfixed_link)}"
-        rows.append((f"link {link.link:<3}{link.title}", outcome, evidence))
+        rows.append((f"link {link.link:<3}{titles[link.link]}", outcome, evidence))
     return screen.table(rows, "  ", columns)
 
 

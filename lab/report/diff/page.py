@@ -18,6 +18,7 @@ from lab.report.diff.sides import (
 )
 from lab.report.diff.tables import build_diff_tables, changed_settings
 from lab.report.folder import name_run
+from lab.report.link_titles import link_titles
 from lab.report.panels import SUBJECTS, split_off_zero_panels
 from lab.report.run import chain
 from lab.report.run.sentence import summarize_run
@@ -84,9 +85,9 @@ def render_diff_page(first: AlignedRun, second: AlignedRun) -> str:
         shades += chain.shaded_periods(run.history, run.times, axis, run.origin_s)
 
     link_marks = []
-    for link in first.verdict.links:
-        bars = list(_link_bars(sides, link.link, incident))
-        link_marks.append({"link": link.link, "title": link.title, "bars": bars})
+    for link, title in link_titles([first.verdict, second.verdict]).items():
+        bars = list(_link_bars(sides, link, incident))
+        link_marks.append({"link": link, "title": title, "bars": bars})
 
     return render_template(
         "run/diff.html.j2",

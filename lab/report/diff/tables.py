@@ -16,6 +16,7 @@ from lab.report.diff.machines import FACT_TITLES, compare_machines
 from lab.report.diff.rows import MISSING, DiffRow, DiffTable, pair_cells
 from lab.report.diff.sides import AlignedRun
 from lab.report.key_figures import KeyFigures
+from lab.report.link_titles import link_titles
 from lab.report.run.tables import flatten_settings, format_peak, settings_by_group
 
 SETTINGS_TITLE = "Settings that differ"
@@ -173,12 +174,13 @@ def _request_cells(run: AlignedRun) -> dict[str, str]:
 
 def _link_tables(first: AlignedRun, second: AlignedRun) -> list[DiffTable]:
     """Compare when each link fired, how high its measure rose, and when it recovered."""
+    titles = link_titles([first.verdict, second.verdict])
     firings = []
     peaks = []
     recoveries = []
     for link_a in first.verdict.links:
         link_b = second.verdict.link(link_a.link)
-        title = f"{link_a.link:>2} {link_a.title}"
+        title = f"{link_a.link:>2} {titles[link_a.link]}"
 
         a_s = first.to_common_clock(link_a.fired_at_s)
         b_s = second.to_common_clock(link_b.fired_at_s)

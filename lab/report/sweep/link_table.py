@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.report.chain_figures import FIGURES, Figure, format_median, mark_if_preliminary
+from lab.report.link_titles import link_titles
 from lab.report.markdown import table_lines
 from lab.report.sweep.attempts import has_broken_limit
 from lab.report.sweep.order_statistics import median_with_interval
@@ -108,11 +109,6 @@ def shift_link_times(verdict: Verdict, origin_s: float) -> Verdict:
         shifted = {name: at_s - origin_s for name, at_s in times_s.items() if at_s is not None}
         links.append(link.model_copy(update=shifted))
     return verdict.model_copy(update={"links": links})
-
-
-def link_titles(verdicts: Iterable[Verdict]) -> dict[int, str]:
-    """Return the title of each judged link, keyed by its number."""
-    return {link.link: link.title for verdict in verdicts for link in verdict.links}
 
 
 def limit_names(verdicts: Iterable[Verdict]) -> list[str]:

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import number, pluralize
 from lab.report.chain_figures import FIGURES, Figure, format_figure, format_median
+from lab.report.link_titles import link_titles
 from lab.report.sweep import pool_table, range_table, recovery_table, sizing_table
 from lab.report.sweep.attempts import (
     Attempt,
@@ -28,7 +29,6 @@ from lab.report.sweep.link_table import (
     count_runs_firing_link,
     format_held_count,
     limit_names,
-    link_titles,
     variant_title,
 )
 from lab.report.sweep.order_statistics import median_with_interval

@@ -12,6 +12,7 @@ from lab.checkers.result import LinkResult
 from lab.checkers.verdict import Verdict
 from lab.core.formatting import join_with_and, number, offset, pluralize
 from lab.report.chain_figures import INCIDENT_FIGURES, OUTAGE_FIGURES
+from lab.report.link_titles import link_titles
 from lab.report.run.outcome import plain_outcome
 from lab.report.sweep.link_table import (
     conclusive_verdicts,
@@ -38,9 +39,9 @@ def summarize_repeats(finished: Sequence[Verdict]) -> Iterator[str]:
     if not verdicts:
         return
 
-    for link in verdicts[0].links:
-        results = [verdict.link(link.link) for verdict in verdicts]
-        yield f"  link {link.link:<3}{link.title:<28}{_describe_firing(results)}"
+    for link, title in link_titles(verdicts).items():
+        results = [verdict.link(link) for verdict in verdicts]
+        yield f"  link {link:<3}{title:<28}{_describe_firing(results)}"
 
     for figure in (*INCIDENT_FIGURES, *OUTAGE_FIGURES):
         values = figure_values(figure, verdicts)

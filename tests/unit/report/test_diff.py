@@ -185,6 +185,14 @@ def test_peaks_in_different_units_are_not_compared() -> None:
     assert (gossip.first, gossip.change) == ("it was poisoned", "different measures")
 
 
+def test_a_link_has_the_title_of_the_run_in_which_it_fired() -> None:
+    run = pair()[0]
+    quiet = dataclasses.replace(run, verdict=with_link(run.verdict, 5, status="quiet"))
+    poisoned = dataclasses.replace(run, verdict=with_link(run.verdict, 5, title="Gossip poisoned"))
+    for sides in ((quiet, poisoned), (poisoned, quiet)):
+        assert row("Links: when they fired", "5 Gossip poisoned", sides)
+
+
 def test_what_changes_the_platform_is_named_and_how_a_run_is_judged_is_not() -> None:
     first = with_settings("A", hypothesis_links=[3], rest_of_pool={"members": 41000})
     second = with_settings("B", hypothesis_links=[3, 4], rest_of_pool={"members": 100})

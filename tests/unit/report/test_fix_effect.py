@@ -77,6 +77,12 @@ def conclusion(fixed, unfixed=COLLAPSE, *, verbose=False, **fields):
     return " ".join(text.split())
 
 
+def test_a_stopped_link_has_the_title_of_the_run_in_which_it_fired():
+    poisoned = with_link(COLLAPSE, 5, title="Gossip poisoned")
+    assert QUIET.link(5).title == "Gossip churns"
+    assert "link 5 Gossip poisoned stopped" in conclusion(QUIET, poisoned)
+
+
 def test_slow_requests_are_reported_although_none_failed():
     text = conclusion(with_users_p99(NODES_LOST, steady_ms=5, later_ms=1800))
     assert "the users' p99 was 1.8 s, against 5 ms at rest." in text
