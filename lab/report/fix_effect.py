@@ -47,7 +47,7 @@ LINK_EFFECTS = {
 _EXTRA_LOSS = "the run with the fix lost"
 
 LOST_NODES_CAVEAT = (
-    "The run ended before all lost nodes returned, and links 5 to 10 usually fire only then. "
+    "The run ended before all lost nodes returned, and links 5 to 10 can still fire then. "
     "To see whether the fix stops them, raise recovery_s."
 )
 
@@ -137,7 +137,8 @@ def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterato
 
 def _caveats(effect: FixEffect, fixed: Verdict) -> Iterator[str]:
     """Yield the reasons why the figures of the two runs cannot be compared as they stand."""
-    if _ended_with_lost_nodes(fixed):
+    has_open_links = not set(LINKS_OF_RETURNING_NODES).issubset(_fired_links(fixed))
+    if has_open_links and _ended_with_lost_nodes(fixed):
         yield LOST_NODES_CAVEAT
     for unfixed in effect.unfixed:
         if unfixed.doubts:

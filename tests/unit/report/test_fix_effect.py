@@ -111,6 +111,12 @@ def test_a_run_that_ends_before_the_lost_nodes_return_has_stopped_no_later_link(
     assert "raise recovery_s" not in conclusion(NODES_LOST)
 
 
+def test_a_longer_run_is_not_advised_once_all_later_links_have_fired():
+    still_lost = with_link(COLLAPSE, 3, recovered_at_s=None)
+    assert "raise recovery_s" not in conclusion(still_lost)
+    assert "raise recovery_s" in conclusion(with_link(still_lost, 7, status="quiet"))
+
+
 def test_a_fix_that_holds_while_a_node_is_still_lost_has_not_prevented_the_collapse():
     fixed = with_link(NODES_LOST, 3, recovered_at_s=None).model_copy(update={"verdict": "held"})
     assert "prevented" not in conclusion(fixed)
