@@ -162,6 +162,21 @@ def test_a_fix_says_its_result_once_and_its_sizing_only_on_request():
         assert words not in text
 
 
+def with_growing_backlog(verdict):
+    evidence = verdict.link(1).evidence | {"backlog_growth_bytes_per_s": 37000}
+    expected = verdict.expected.model_copy(update={"backlog_may_grow": False})
+    return with_link(verdict, 1, evidence=evidence).model_copy(update={"expected": expected})
+
+
+def test_faster_shippers_are_advised_only_if_the_platform_held():
+    held = conclusion(with_growing_backlog(QUIET))
+    assert "the backlog of logs kept growing. Let the shippers send faster" in held
+
+    collapsed = conclusion(with_growing_backlog(COLLAPSE))
+    assert "the backlog of logs kept growing." in collapsed
+    assert "send faster" not in collapsed
+
+
 def with_lines(verdict, lost, backlog=0):
     counts = {"written": 1000, "lost": lost, "backlog": backlog, "delivered": 1000 - lost - backlog}
     return verdict.model_copy(update={"logs": verdict.logs.model_copy(update=counts)})
