@@ -123,7 +123,7 @@ def conclusion_sentences(effect: FixEffect, fixed: Sequence[Verdict]) -> Iterato
     growing_count = sum(has_growing_backlog(run) for run in must_keep_up)
     if growing_count:
         how_often = f" in {growing_count} of {len(fixed)} runs" if len(fixed) > 1 else ""
-        # In a collapse, the shippers lack CPU, so a higher rate would not help.
+        # If the platform failed, the run cannot show that the shippers' rate is the cause.
         advice = " Let the shippers send faster than the app writes." if has_held else ""
         yield f"{failure}: {GROWING_BACKLOG}{how_often}.{advice}"
 
