@@ -6,7 +6,7 @@ each name has a lock in Consul, and a pod registers the name whose lock it holds
 lock when the pod's agent leaves or fails, and the replacement takes it. In a rolling update, the
 old pod frees the name before it ends, so that the service always has an instance. The names differ
 in their first letter after the prefix, so that up to 26 of them share one branch of Consul's index
-(docs/cascade/chain.md). Source: Consul's documentation, "Sessions".
+(lab/sim/chain/workloads.py). Source: Consul's documentation, "Sessions".
 """
 
 import contextlib
