@@ -50,7 +50,7 @@ def _describe_key(sweep_names: Sequence[str], unknown_by_fix: Counter[str]) -> s
     files = ", ".join(f"[{name}.csv](../sweeps/{name}.csv)" for name in sweep_names)
     sentences = [
         f"{LINK_MARKS['fired']} fired, {LINK_MARKS['quiet']} stayed quiet, ? is unknown.",
-        "A range covers the runs of its row.",
+        "A fix has a row for each outcome, and a range covers the runs of its row.",
         f"All figures: {files}.",
     ]
     if unknown_by_fix:
