@@ -29,6 +29,7 @@ from lab.checkers.links.nodes_not_ready import (
     nodes_still_lost,
     ready_intervals,
 )
+from lab.checkers.quiet_nodes import quiet_nodes
 from lab.checkers.result import LinkResult, find_result
 from lab.checkers.run_times import RunTimes
 from lab.checkers.series import present_values, samples_between, steady_mean
@@ -187,13 +188,16 @@ def _explain_spare_cpu(run: MeasuredRun, link: int) -> str | None:
 
 
 def system_cpu_share_in_flood(history: History, times: RunTimes) -> float | None:
-    """Return the median share of their steady CPU that kubelets and runtimes got in the flood."""
+    """Return the median share of their steady CPU that kubelet and runtime got on flooded nodes."""
     flood = log_flood.flood_period_s(history, times)
     if flood is None:
         return None
 
+    # Only app nodes run sidecars. Quiet nodes keep their CPU, and would hide the starved ones.
+    flooded_nodes = set(history.targets("sidecar_cpu_cores")) - quiet_nodes(history)
+
     shares = []
-    for node in history.targets("sidecar_cpu_cores"):  # Only app nodes run sidecars.
+    for node in flooded_nodes:
         samples = history.samples("system_services_cpu_cores", node)
         steady_cores = steady_mean(samples, times)
         if steady_cores > 0:

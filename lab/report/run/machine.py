@@ -96,5 +96,5 @@ def _describe_cpu_weight(history: History) -> Iterator[str]:
     if share is not None:
         yield (
             f"In the flood, kubelet and runtime kept {share:.0%} of their normal CPU "
-            "(the median of all app nodes' samples)."
+            "(the median of the flooded nodes' samples)."
         )

@@ -14,6 +14,7 @@ from lab.checkers.judge import check_all_links, judge
 from lab.checkers.links.log_flood import flood_period_s
 from lab.checkers.links.table import LINKS
 from lab.checkers.missed_links import system_cpu_share_in_flood
+from lab.checkers.quiet_nodes import quiet_nodes
 from lab.checkers.run_times import RunTimes
 from lab.checkers.speed import FLOOD_SETTING, STEADY_SETTING, reference_settings
 from lab.core.paths import project
@@ -230,6 +231,22 @@ def test_quick_errors_are_named_as_errors_and_not_as_latency():
     verdict = judge(history, None)
     assert (verdict.link(6).status, verdict.link(6).peak < 1000) == ("fired", True)
     assert "of Consul's reads failed" in summarize_run(history, verdict)
+
+
+def test_the_share_of_cpu_in_the_flood_does_not_depend_on_the_quiet_nodes():
+    history = recorded("cured")
+    quiet, times = quiet_nodes(history), RunTimes.from_history(history)
+    with_busy_quiet_nodes = edited(
+        history,
+        "system_services_cpu_cores",
+        (0, 999),
+        lambda fields: {**fields, "value": 1.0} if fields["target"] in quiet else fields,
+    )
+
+    assert quiet
+    assert system_cpu_share_in_flood(with_busy_quiet_nodes, times) == system_cpu_share_in_flood(
+        history, times
+    )
 
 
 def test_the_report_names_the_weight_and_the_share_of_cpu_only_in_a_flood():
