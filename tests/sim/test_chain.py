@@ -280,7 +280,7 @@ def test_users_requests_fail_with_the_balancer(changes: tuple[str, ...]) -> None
 
 @pytest.mark.parametrize("weight", ["3", "12", "37.5", "120"])
 def test_each_measured_weight_fires_the_links_of_containers_in_four_of_five_seeds(weight) -> None:
-    with (project() / "docs/cascade/results/margin.csv").open() as file:
+    with (project() / "tests/data/queries-margin.csv").open() as file:
         (links,) = {
             row["fired_links"] for row in csv.DictReader(file) if row["pods_weight"] == weight
         }

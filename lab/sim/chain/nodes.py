@@ -35,14 +35,14 @@ FULL_AFTER_S = 3
 of a second or two hardly slow down reads."""
 KEEPING_UP_RATIO_MIN = 0.55
 """A kubelet with less than this part of its CPU at rest falls behind. On containers, nodes were
-lost with 0.33, and not with 0.61 (docs/cascade/results/margin.csv)."""
+lost with 0.33, and not with 0.61 (tests/data/queries-margin.csv)."""
 FALLING_BEHIND_RATE = 0.25
 """In each second, such a kubelet's slowdown grows by this much for each second by which the cap's
 period exceeds the default. With 0.5 s, it has half its speed after 10 s. On containers, it then
 renews its lease once or twice in a flood."""
 PROTECTED_MARGIN_MIN = 2.0
 """The runtime of a full node is not slow if the system's weight guarantees it this many times its
-CPU at rest. On containers, it was slow with 0.75, and not with 2.08 (margin.csv)."""
+CPU at rest. On containers, it was slow with 0.75, and not with 2.08 (queries-margin.csv)."""
 
 
 class KubeletReports(NamedTuple):
