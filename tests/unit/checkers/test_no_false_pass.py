@@ -234,7 +234,7 @@ def test_quick_errors_are_named_as_errors_and_not_as_latency():
 
 
 def test_the_share_of_cpu_in_the_flood_does_not_depend_on_the_quiet_nodes():
-    history = recorded("cured")
+    history = History.read(project() / "lab/examples/run/history.jsonl.gz")
     quiet, times = quiet_nodes(history), RunTimes.from_history(history)
     with_busy_quiet_nodes = edited(
         history,
